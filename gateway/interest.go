@@ -227,6 +227,35 @@ func (m *Manager) Subscriptions(acc *core.Account, subject []byte) (list []core.
 	return list
 }
 
+// AppendInterest implements core.Gateways.
+func (m *Manager) AppendInterest(dst []sublist.Key, acc *core.Account, subject []byte) []sublist.Key {
+	for _, c := range m.Outbound() {
+		dst = c.interest.appendKeys(dst, acc.Name(), subject)
+	}
+	return dst
+}
+
+// appendKeys is like matchingEntries, but allocates nothing.
+func (w *remoteInterest) appendKeys(dst []sublist.Key, account string, subject []byte) []sublist.Key {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	i := w.accounts[account]
+	if i == nil {
+		return dst
+	}
+	var buf [8]*sublist.Result[*interestEntry]
+	for _, r := range i.subs.AppendMatches(buf[:0], subject) {
+		plain, groups := i.matchesToForward(r)
+		if plain {
+			dst = append(dst, sublist.Key{Subject: r.Plain[0].subject})
+		}
+		for _, g := range groups {
+			dst = append(dst, sublist.Key{Subject: g.Members[0].subject, Queue: g.Name})
+		}
+	}
+	return dst
+}
+
 // matchingEntries returns the subscriptions for which a message on subject is forwarded to the remote cluster. If
 // subject is nil, it returns all subscriptions in the account.
 func (w *remoteInterest) matchingEntries(account string, subject []byte) (list []*interestEntry) {

@@ -25,7 +25,6 @@ const routeTimeout = time.Second
 // indexStreamSubjects updates the index of subjects after a stream has changed in the meta group.
 func (ce *clusterEngine) indexStreamSubjects(k meta.Key) {
 	if a := ce.assignments.GetLive(k.Account, k.Stream); a != nil {
-		stream.KeepFlowsOffDisk(ce.engine.broker, k.Account, a.StreamConfig)
 		ce.subjects.Set(k.Account, k.Stream, a.StreamConfig.Subjects, func() bool { return ce.lacksLeader(k.Account, k.Stream) })
 	} else {
 		ce.subjects.Remove(k.Account, k.Stream)

@@ -2,6 +2,7 @@ package leafnode
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/protocol"
@@ -53,4 +54,11 @@ func (c *Conn) subjectsDeniedByDomain(acc *core.Account, peerDomain string, sepa
 		}
 	}
 	return jetStreamSubjects, outgoing
+}
+
+// offersAPIToNATSServer reports whether s is an account's import of the JetStream API, and the hub is a nats-server
+// with its own. Such a hub closes the connection for it, if default_js_domain has lifted the denials only on this side.
+func (c *Conn) offersAPIToNATSServer(s *core.Subscription) bool {
+	isHubWithAPI := c.IsSpoke() && c.sources.peerHasJetStream && !c.conn.PeerIsMidge()
+	return isHubWithAPI && s.IsServiceImport() && strings.HasPrefix(s.Subject(), string(apiPrefix))
 }

@@ -80,7 +80,7 @@ func (c *Conn) shouldAnnounce(s *core.Subscription) bool {
 	}
 	o := s.Conn()
 	if o == nil {
-		return true
+		return !c.offersAPIToNATSServer(s)
 	}
 	if o == c.conn || (s.OriginCluster() != "" && s.OriginCluster() == c.cluster) {
 		return false

@@ -68,14 +68,14 @@ func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
 	// The cluster name is needed because a mapping's destination may be restricted to one cluster.
 	cluster := s.clusterNameForMappings(opts)
 	var err error
-	global.mappings, err = compileMappings(s.configuredAPIMappings(opts, core.GlobalAccount), opts.Mappings, cluster)
+	global.mappings, err = s.compileMappings(opts, core.GlobalAccount, opts.Mappings, cluster)
 	if err != nil {
 		return nil, err
 	}
 	st.accounts = append(st.accounts, global)
 	if !opts.NoSystemAccount {
 		system := compiledAccount{account: s.broker.Account(opts.SystemAccount), limits: core.Unlimited}
-		system.mappings, err = compileMappings(domainMappings(opts, opts.SystemAccount), nil, cluster)
+		system.mappings, err = subject.NewMappings(domainMappings(opts, opts.SystemAccount), cluster)
 		if err != nil {
 			return nil, err
 		}
@@ -85,7 +85,7 @@ func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
 		}
 	}
 	for _, a := range opts.Accounts {
-		as, err := s.buildAccount(a, cluster, s.configuredAPIMappings(opts, a.Name))
+		as, err := s.buildAccount(opts, a, cluster)
 		if err != nil {
 			return nil, fmt.Errorf("account %q: %w", a.Name, err)
 		}
@@ -116,9 +116,8 @@ func (s *Server) listRemovedAccounts(old *Options, st *compiledAccounts) (remove
 	return removed
 }
 
-// buildAccount compiles an account's limits, tracing and subject mappings. The domains argument holds the mappings of
-// the JetStream API, which precede the configured mappings.
-func (s *Server) buildAccount(a *conf.Account, cluster string, domains []subject.Mapping) (compiledAccount, error) {
+// buildAccount compiles an account's limits, tracing and subject mappings.
+func (s *Server) buildAccount(opts *Options, a *conf.Account, cluster string) (compiledAccount, error) {
 	as := compiledAccount{account: s.broker.Account(a.Name), limits: core.Unlimited, traceView: a.TraceView}
 	if l := a.Limits; l != nil {
 		subs, payload := int64(l.MaxSubs), l.MaxPayload
@@ -131,13 +130,13 @@ func (s *Server) buildAccount(a *conf.Account, cluster string, domains []subject
 		as.tracing = &core.Tracing{Dest: a.TraceDest, Sampling: a.TraceSampling}
 	}
 	var err error
-	as.mappings, err = compileMappings(domains, a.Mappings, cluster)
+	as.mappings, err = s.compileMappings(opts, a.Name, a.Mappings, cluster)
 	return as, err
 }
 
-// compileMappings compiles an account's subject mappings. The server's built-in mappings, passed in rules, come before
-// the configured mappings.
-func compileMappings(rules []subject.Mapping, configured []*conf.Mapping, cluster string) (*subject.Mappings, error) {
+// compileMappings compiles an account's configured mappings, together with those of the JetStream API.
+func (s *Server) compileMappings(opts *Options, account string, configured []*conf.Mapping, cluster string) (*subject.Mappings, error) {
+	var rules []subject.Mapping
 	for _, m := range configured {
 		r := subject.Mapping{Source: m.Source}
 		for _, d := range m.Destinations {
@@ -145,7 +144,8 @@ func compileMappings(rules []subject.Mapping, configured []*conf.Mapping, cluste
 		}
 		rules = append(rules, r)
 	}
-	return subject.NewMappings(rules, cluster)
+	hasJetStream := s.jetStreamLimits(opts, account) != nil
+	return subject.NewMappings(withAPIMappings(opts, account, hasJetStream, rules), cluster)
 }
 
 // defaultPermissions returns the permissions that a user of the account gets if the user has none configured. If a is

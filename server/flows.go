@@ -16,7 +16,7 @@ import (
 // It is for the live page, and not stable.
 func (s *Server) Flows(q flows.Query) (*flows.Report, error) { return s.dropFinder.Flows(q) }
 
-// FlowTotals returns this server's flows since its start, without the subjects that were published to. It is for
+// FlowTotals returns the totals of this server's present flows, without the subjects that were published to. It is for
 // /metrics, and not stable.
 func (s *Server) FlowTotals() []flows.Flow {
 	if s.getOpts().MsgTrace.NoFlows {
@@ -30,7 +30,12 @@ func (s *Server) FlowTotals() []flows.Flow {
 func (s *Server) newFlowKeeper() *keeper.Keeper {
 	return keeper.New(keeper.Server{
 		Name: s.Name(), EndOf: s.broker.History().EndOf, ListErasures: s.broker.History().ListErasures,
-		HasClients:  func() bool { return s.broker.FlowCollector().IsOn() && s.NumClients() > 0 },
+		MeterBytes: s.broker.FlowBytes, ListPresent: s.broker.ListPresentFlows,
+		MaxAge: func() time.Duration { return s.getOpts().MsgTrace.History.MaxAge },
+		HasConsumer: func(account, stream, consumer string) bool {
+			acc := s.broker.LookupAccount(account)
+			return acc != nil && acc.HasConsumer(stream, consumer)
+		},
 		IsConnected: func(cid uint64) bool { return s.broker.Conn(cid) != nil },
 		ListRules: func(account string) []flows.Path {
 			acc := s.broker.LookupAccount(account)
@@ -39,9 +44,10 @@ func (s *Server) newFlowKeeper() *keeper.Keeper {
 			}
 			return keeper.ListPaths(acc, nil, "")
 		},
-		Take: func() ([]flows.Sample, []flows.Mark) {
+		Take: func(add func([]flows.Sample)) ([]flows.Mark, bool) {
 			samples, marks := s.broker.FlowCollector().Take()
-			return append(samples, s.broker.TakeFlows()...), marks
+			add(samples)
+			return marks, s.broker.TakeFlows(add)
 		},
 	})
 }
@@ -82,7 +88,6 @@ func (s *Server) newFlowsFile(opts *Options, disk *history.DiskOptions) *keeper.
 		Warn: func(err error) {
 			s.log.Warnf("Flows are kept in memory only, until their file can be used: %q", err.Error())
 		},
-		Volatile: &s.broker.FlowCollector().Volatile,
 	}
 }
 
@@ -97,7 +102,7 @@ func (s *Server) reportFlows(q *flows.Query, pointLength time.Duration, includes
 		return nil, err
 	}
 	for i := range r.Flows {
-		if f := &r.Flows[i]; f.Role == flows.Consume {
+		if f := &r.Flows[i]; f.Stream != "" {
 			f.Domain = opts.JetStreamDomain
 		}
 	}

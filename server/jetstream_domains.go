@@ -1,22 +1,25 @@
 package server
 
-import "github.com/midge-nats/midge/internal/pubsub/subject"
+import (
+	"slices"
 
-// apiMappings returns the JetStream API mappings that precede an account's configured mappings. They consist of the
-// mappings for this server's domain and, if the account has no JetStream on this server, a mapping to the account's
-// default_js_domain. [J-122]
-func apiMappings(opts *Options, account string, hasJetStream bool) []subject.Mapping {
-	list := domainMappings(opts, account)
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+)
+
+// withAPIMappings returns an account's own mappings together with those of the JetStream API: the mappings for this
+// server's domain and, if the account has no JetStream on this server, those to its default_js_domain. [J-122]
+func withAPIMappings(opts *Options, account string, hasJetStream bool, own []subject.Mapping) []subject.Mapping {
+	local := domainMappings(opts, account)
 	domain := opts.JsAccDefaultDomain[account]
 	hasRemoteDefault := domain != "" && domain != opts.JetStreamDomain
 	isServedHere := opts.JetStream && hasJetStream
 	if !hasRemoteDefault || isServedHere || account == opts.SystemAccount {
-		return list
+		return slices.Concat(local, own)
 	}
-	return append(list, subject.Mapping{Source: "$JS.API.>", Dests: []subject.MappingDest{{Subject: "$JS." + domain + ".API.>", Percent: 100}}})
-}
-
-// configuredAPIMappings calls apiMappings for an account that is defined in the options rather than by a JWT.
-func (s *Server) configuredAPIMappings(opts *Options, account string) []subject.Mapping {
-	return apiMappings(opts, account, s.jetStreamLimits(opts, account) != nil)
+	toDomain := func(source, rest string) []subject.Mapping {
+		return []subject.Mapping{{Source: source, Dests: []subject.MappingDest{{Subject: "$JS." + domain + ".API." + rest, Percent: 100}}}}
+	}
+	// A client that names no domain writes to a bucket on subjects that no leafnode connection carries. Their mappings
+	// are the last, so that an account can send some buckets elsewhere.
+	return slices.Concat(local, toDomain("$JS.API.>", ">"), own, toDomain("$KV.>", "$KV.>"), toDomain("$OBJ.>", "$OBJ.>"))
 }

@@ -141,8 +141,8 @@ func (s *Server) initOperatorMode(opts *Options, trust *operator.Trust) {
 		Broker: s.broker, Trust: trust, FetchTimeout: opts.Resolver.Timeout, ServiceImports: s.withSystemServices,
 		Cluster: func() string { return s.clusterNameForMappings(s.getOpts()) }, ApplyJetStreamLimits: s.applyJetStreamClaims,
 		SystemAccount: system, PinnedAccounts: opts.PinnedAccounts, Sentinel: opts.DefaultSentinel,
-		Mappings: func(id string, hasJetStream bool) []subject.Mapping {
-			return apiMappings(s.getOpts(), id, hasJetStream)
+		Mappings: func(id string, hasJetStream bool, own []subject.Mapping) []subject.Mapping {
+			return withAPIMappings(s.getOpts(), id, hasJetStream, own)
 		},
 	})}
 	s.broker.AddSubscriptionObserver(s.operators)

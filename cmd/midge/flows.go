@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -16,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/flows"
-	"github.com/midge-nats/midge/internal/flows/flowmap"
+	"github.com/midge-nats/midge/internal/flows/judge"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -28,6 +29,7 @@ const (
 // flowsFlags are the flags of midge flows.
 type flowsFlags struct {
 	connect connectFlags
+	filter  string
 	json    bool
 	html    string
 	timeout time.Duration
@@ -38,29 +40,40 @@ type flowsFlags struct {
 func (p *program) flowsCommand() *cobra.Command {
 	f := &flowsFlags{}
 	c := &cobra.Command{
-		Use:   "flows",
+		Use:   "flows [FILTER]",
 		Short: "Show who talks to whom, and what needs attention",
 		Long: `Show what each application sends, receives and consumes, with its errors, drops and
 times, worst first. The servers count this all the time, and keep it for a week.
 A user sees its own account, and a user of the system account sees all.
 
+The table has the first flows. With a FILTER, it has all those with that client,
+subject, queue, stream or consumer, and those that they talk to. A part of a name
+will do, and '>' matches all. --json and --html follow the filter; the findings and
+the exit status do not.
+
 Exit status 0 if nothing needs attention; 1 if something does; 2 if the question
-could not be asked; 3 if nothing was found, but a server did not answer, none
-counts flows, or some flows are hidden from the user.`,
+could not be asked; 3 if nothing was found, but some clients are not seen: their
+server did not answer, is a nats-server or has flows off, or they are hidden from
+the user.`,
 		Example: `  midge flows                      # the last five minutes
+  midge flows billing              # one application and its neighbours
+  midge flows '>'                  # all rows
   midge flows --compare 1h         # what differs from an hour ago?
   midge flows --since 14:00 --until 14:10 --html map.html
   midge flows --json | jq .findings`,
 		Annotations: map[string]string{investigatesAnnotation: ""},
-		Args:        cobra.NoArgs,
-		RunE:        func(*cobra.Command, []string) error { return p.showFlows(f) },
+		Args:        cobra.MaximumNArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			f.filter = strings.TrimSpace(strings.Join(args, ""))
+			return p.showFlows(f)
+		},
 	}
 	flags := c.Flags()
 	f.connect.register(flags, p.getenv)
 	flags.StringVar(&f.since, "since", "", "begin at this `time`, such as 2h, 14:00 or 2026-05-01T14:00:00Z (default 5m before the end)")
 	flags.StringVar(&f.until, "until", "", "end at this `time` (default now)")
 	flags.StringVar(&f.compare, "compare", "", "compare with the period that is this `duration` earlier, such as 1h or 1d")
-	flags.BoolVar(&f.json, "json", false, "print all flows as JSON")
+	flags.BoolVar(&f.json, "json", false, "print the flows and their lines as JSON")
 	flags.StringVar(&f.html, "html", "", "also write the map to a `file`, as a self-contained HTML page")
 	flags.DurationVar(&f.timeout, "timeout", defaultFlowsTimeout, "how long to wait for each response")
 	return c
@@ -120,14 +133,14 @@ func (p *program) showFlows(f *flowsFlags) error {
 		err = list.WriteText(p.stdout)
 	}
 	if err == nil && f.html != "" {
-		err = writeMap(f.html, list.Report)
+		err = writeMap(f.html, list)
 	}
 	switch {
 	case err != nil:
 		return err
 	case len(list.Findings) > 0:
 		return silentExitError(exitUnhealthy)
-	case len(list.Report.Unanswered) > 0, list.Report.Restricted, len(list.Report.Servers) == 0:
+	case !judge.SeesAll(list.Report):
 		return silentExitError(exitNotDone)
 	}
 	return nil
@@ -148,7 +161,7 @@ func (f *flowsFlags) fetch(query flows.Query, shift time.Duration) (*flowlist.Li
 	if err != nil {
 		return nil, err
 	}
-	list := flowlist.New(now)
+	list := flowlist.New(now, f.filter)
 	if shift == 0 {
 		return list, nil
 	}
@@ -168,9 +181,9 @@ func (f *flowsFlags) fetch(query flows.Query, shift time.Duration) (*flowlist.Li
 	return list, nil
 }
 
-func writeMap(file string, r *flows.Report) error {
+func writeMap(file string, list *flowlist.List) error {
 	var page bytes.Buffer
-	if err := flowmap.WriteHTML(&page, r); err != nil {
+	if err := list.WriteHTML(&page); err != nil {
 		return fmt.Errorf("write %q: %w", file, err)
 	}
 	return os.WriteFile(file, page.Bytes(), 0o644)

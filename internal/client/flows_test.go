@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -61,10 +62,15 @@ func (w *rawClient) leave() {
 	synctest.Wait()
 }
 
+func takeSamples(b *core.Broker) (all []flows.Sample) {
+	b.TakeFlows(func(samples []flows.Sample) { all = append(all, samples...) })
+	return all
+}
+
 // take returns the counts by "role client subject queue".
 func (s flowServer) take() map[string]flows.Counts {
 	all := make(map[string]flows.Counts)
-	for _, x := range s.broker.TakeFlows() {
+	for _, x := range takeSamples(s.broker) {
 		name := strings.TrimSpace(fmt.Sprint(x.Key.Role, " ", x.Key.Client, " ", x.Key.Subject, " ", x.Key.Queue))
 		sum := all[name]
 		sum.Add(x.Counts)
@@ -262,7 +268,7 @@ func TestFloodOfSubjectsDisplacesNoFlow(t *testing.T) {
 		}
 		app.do("PUB known 0||")
 		got := s.take()
-		if len(got) != 257 || got["send app known"].Messages != 2 || got["send app "+flows.Other].Messages != 1000-255 {
+		if len(got) != 308 || got["send app known"].Messages != 2 || got["send app "+flows.Other].Messages != 1000-306 {
 			t.Errorf("%d flows, known %+v, other %+v", len(got), got["send app known"], got["send app "+flows.Other])
 		}
 
@@ -275,7 +281,7 @@ func TestFloodOfSubjectsDisplacesNoFlow(t *testing.T) {
 
 func TestFloodOfNamesDisplacesNoFlow(t *testing.T) {
 	testFlows(t, func(t *testing.T, s flowServer) {
-		const names = 2100
+		const names = 2500
 		s.join("cron", "PUB report 0||").leave()
 		s.expect(map[string]tally{"send cron report": {1, 1}})
 		for i := range names {
@@ -287,16 +293,55 @@ func TestFloodOfNamesDisplacesNoFlow(t *testing.T) {
 		for _, c := range got {
 			total += c.Messages
 		}
-		if len(got) > 2002 || total != names+2 || got["send cron report"].Messages != 1 || got["send newcomer x"].Messages != 1 {
+		if len(got) > 2402 || total != names+2 || got["send cron report"].Messages != 1 || got["send newcomer x"].Messages != 1 {
 			t.Errorf("%d flows with %d messages", len(got), total)
 		}
 	})
 }
 
+// Each connection is within its own limits.
+func TestMetersOfAllConnectionsHaveOneBudget(t *testing.T) {
+	testFlows(t, func(t *testing.T, s flowServer) {
+		const numClients, numSubjects, budget = 500, 200, 8 << 20
+		var text strings.Builder
+		for i := range numSubjects {
+			fmt.Fprintf(&text, "PUB %s 0||", word(i))
+		}
+		s.broker.CountFlows(false)
+		var clients []*rawClient
+		for i := range numClients {
+			clients = append(clients, s.join(word(i), text.String())) // for the memory that they take without flows
+		}
+		s.broker.CountFlows(true)
+		before := heapInUse()
+		for _, c := range clients {
+			c.do(text.String())
+		}
+		if grown, stated := heapInUse()-before, s.broker.FlowBytes(); grown > budget*3/2 || stated > budget || stated < budget/2 {
+			t.Errorf("the heap has grown by %d bytes, and the meters state %d", grown, stated)
+		}
+		total := uint64(0)
+		for _, c := range s.take() {
+			total += c.Messages
+		}
+		if total != numClients*numSubjects {
+			t.Errorf("the flows have %d messages", total)
+		}
+	})
+}
+
+func heapInUse() int {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.GC() // for what the pools hold
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc)
+}
+
 func TestFlowsStayInTheirAccount(t *testing.T) {
 	testFlows(t, func(t *testing.T, s flowServer) {
 		s.join("app", "PUB A 0||"+connectLine("app", "B")+"PUB B 0||")
-		samples := s.broker.TakeFlows()
+		samples := takeSamples(s.broker)
 		if len(samples) != 2 {
 			t.Fatalf("got %+v", samples)
 		}
@@ -350,6 +395,7 @@ func flowLoads(t testing.TB, countsFlows bool) map[string][]*roundtrip {
 	return map[string][]*roundtrip{
 		"burst": {batch(app, service, func(int) string { return "t.a" })},
 		"ids":   {batch(app, service, func(id int) string { return fmt.Sprintf("t.%07d.created", id) })},
+		"words": {batch(app, service, func(id int) string { return fmt.Sprintf("t.%c%c.created", 'g'+id/8, 'g'+id%8) })},
 		"requests": {
 			batch(app, service, func(id int) string { return fmt.Sprintf("t.a _INBOX.app.%06d", id) }),
 			batch(service, app, func(id int) string { return fmt.Sprintf("_INBOX.app.%06d", id) }),
@@ -374,7 +420,7 @@ func TestFlowAllocs(t *testing.T) {
 		if n := testing.AllocsPerRun(200, func() { runAll(t, batches) }); n != 0 {
 			t.Errorf("%s: %v allocations for a batch, want 0", name, n)
 		}
-		if got := batches[0].broker.TakeFlows(); len(got) < 2 {
+		if got := takeSamples(batches[0].broker); len(got) < 2 {
 			t.Errorf("%s: got %+v, want a sender and a receiver", name, got)
 		}
 	}

@@ -70,8 +70,9 @@ type Account struct {
 	traffic     inOutTraffic
 	linkTraffic [linkGroupCount]inOutTraffic // the part of the traffic field that went over links
 
-	flows meter.Account
-	lost  atomic.Pointer[lostFlows] // nil until CountLost needs it
+	flows        meter.Account
+	lost, unseen atomic.Pointer[SharedMeter] // see unknownSenders and unseenWorkers
+	importsBySub sync.Map                    // each *ServiceImport, by its *Subscription
 
 	// interestMu makes a change of interest and its announcement to links one atomic step. Release it with
 	// unlockInterest.
@@ -130,10 +131,12 @@ type Tracing struct {
 }
 
 func newAccount(b *Broker, name string) *Account {
-	return &Account{
+	a := &Account{
 		name: name, nameBytes: []byte(name), broker: b, subs: sublist.New[*Subscription](), replyToken: token.New(0, 1),
 		conns: make(map[*Conn]struct{}), limits: Unlimited,
 	}
+	a.flows.Init(&b.flowBudget)
+	return a
 }
 
 // Name returns the account's name. In operator mode the name is the account's public key.

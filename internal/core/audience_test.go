@@ -1,6 +1,10 @@
 package core
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
+)
 
 // The audience table says which kinds of connection may receive a message from each kind of sender. The columns here
 // are: local subscribers, routes, leafnode connections where this server is the hub, those where it is the spoke, and
@@ -44,9 +48,13 @@ func (g *fakeGateways) HasInterest(*Account, []byte) bool { return false }
 func (g *fakeGateways) Subscriptions(*Account, []byte) []GatewaySubscription { return nil }
 func (g *fakeGateways) HasSubscription(*Account, []byte, string) bool        { return false }
 
-// AddTargets records the subject of m and adds no targets.
 func (g *fakeGateways) OutboundLinks() []*Conn { return nil }
 
+func (g *fakeGateways) AppendInterest(dst []sublist.Key, _ *Account, _ []byte) []sublist.Key {
+	return dst
+}
+
+// AddTargets records the subject of m and adds no targets.
 func (g *fakeGateways) AddTargets(_ *Publisher, m *Msg, _ []string) {
 	g.subjects = append(g.subjects, string(m.Subject))
 }

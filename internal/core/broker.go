@@ -9,6 +9,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/base/wall"
 	"github.com/midge-nats/midge/internal/flows"
+	"github.com/midge-nats/midge/internal/flows/meter"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -45,6 +46,7 @@ type Broker struct {
 
 	evidence      atomic.Value // see Evidence
 	flowCollector flows.Collector
+	flowBudget    meter.Budget
 
 	goroutines     *group.Group
 	processorCount int // GOMAXPROCS when the broker was created
@@ -95,6 +97,7 @@ type Broker struct {
 // New returns a broker that has only the global account. The broker starts its goroutines in g.
 func New(g *group.Group, log Logger) *Broker {
 	b := &Broker{goroutines: g, log: log, processorCount: runtime.GOMAXPROCS(0)}
+	b.flowBudget.Wake = b.flowCollector.Wake
 	b.history = drops.NewHistory()
 	b.drops = drops.NewLedger("", b.history)
 	b.SetSizeLimits(defaultMaxPayload, 0)

@@ -70,16 +70,20 @@ func (p *Publisher) CheckClientMsg(m *Msg) *protocol.Error {
 }
 
 // isDeniedWithoutDomain reports whether m is a request to the JetStream domain that serves the subjects under $JS.API.
-// here, and the client is denied that request without the domain. The domain's own servers map one name to the other.
-// A client whose allow list names the domain is meant to use it. [J-122]
+// and $KV. here, and the client is denied that request without the domain. The domain's own servers map one name to the
+// other. A client whose allow list names the domain is meant to use it. [J-122]
 func (p *Publisher) isDeniedWithoutDomain(m *Msg) bool {
 	rules := p.conn.grant.Load().Permissions
 	domain, rest, _ := bytes.Cut(m.Subject[len(protocol.StreamPrefix):], []byte("."))
 	request, isRequest := cutPrefix(rest, "API.")
-	if rules == nil || !isRequest || subject.HasPrefix(request, "$") { // the subjects of buckets have other names
+	if rules == nil || !isRequest {
 		return false
 	}
-	p.subjectScratch = append(append(p.subjectScratch[:0], apiPrefix...), request...)
+	p.subjectScratch = p.subjectScratch[:0]
+	if !subject.HasPrefix(request, "$") { // without a domain, the subjects of buckets have no prefix
+		p.subjectScratch = append(p.subjectScratch, apiPrefix...)
+	}
+	p.subjectScratch = append(p.subjectScratch, request...)
 	if !rules.DeniesPublish(p.subjectScratch) || rules.AllowsByPrefix(m.Subject[:len(m.Subject)-len(rest)]) {
 		return false
 	}

@@ -82,8 +82,9 @@ type Conn struct {
 
 	outbound Outbound
 	// outbound.mu guards these two.
-	meter        *meter.Meter // nil until a flow is counted
-	hasLeftFlows bool         // see leaveFlows
+	meter           *meter.Meter // nil until a flow is counted
+	hasLeftFlows    bool         // see leaveFlows
+	timesDeliveries atomic.Bool  // the meter may be waiting for an acknowledgement
 
 	ping pinger
 

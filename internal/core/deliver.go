@@ -158,16 +158,17 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 		}
 	}
 	counted.delivered++
-	switch f := counted.flow; {
+	switch f := sub.flow; {
 	case len(m.DeliverSubject) > 0:
 		counted.hasConsumer = true
 		if sub.pulls != nil {
 			sub.countDeliveryLocked(m, reply, p.cachedBatchStart())
 		}
-	case len(reply) == 0 && !mayBeStatus && f.IsLive() && !c.mayAwait(subject): // saves the calls in the usual case
+		p.countConsumedLocked(counted, m, reply)
+	case len(reply) == 0 && !mayBeStatus && f.IsAt(sub.flowStep) && !c.mayAwait(subject): // saves the calls in the usual case
 		f.Count(1, m.Size())
 	default:
-		p.recordDeliveryLocked(counted, m, subject, reply)
+		p.recordDeliveryLocked(sub, m, subject, reply)
 	}
 	if counted.delivered == counted.max {
 		p.exhaustedSubs = append(p.exhaustedSubs, counted)

@@ -52,7 +52,7 @@
 //     fields. The tables and timers are the Failover's.
 //   - Open requests (open_requests.go) and request times (request_times.go) are updated by deliveries to one client. A
 //     seam would cost each request an interface call.
-//   - Flows (flows.go, flows_take.go) are counted by each publish and delivery, in the types of internal/flows/meter.
+//   - Flows (flows*.go) are counted by each publish and delivery, in the types of internal/flows/meter.
 //   - The account of a client's pulls (pulls.go, held_pulls.go, pull_rest.go) is updated by each delivery, under the
 //     lock of the outbound queue. The waits and the renewal are the PullKeeper's.
 //   - Latency measurements under way (latency.go) are kept in the slots of service imports, and indexed by their reply

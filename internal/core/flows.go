@@ -31,19 +31,22 @@ type publisherFlows struct {
 }
 
 // isPlumbing reports whether subj is for responses, acknowledgements, flow control or the servers themselves. Such
-// messages are no flows.
+// messages are no flows, unless they are requests.
 func isPlumbing(subj []byte) bool {
-	return len(subj) > 0 && mayBePlumbing(subj[0]) && hasPlumbingPrefix(subj)
+	if len(subj) == 0 || !mayBePlumbing(subj[0]) {
+		return false
+	}
+	return subject.HasPrefix(subj, meter.InboxPrefix) || isGeneratedReply(subj) || subject.HasPrefix(subj, "$SYS.")
 }
 
 func mayBePlumbing(first byte) bool { return first == '_' || first == '$' }
 
-func hasPlumbingPrefix(s []byte) bool {
-	if s[0] == '_' {
-		return subject.HasPrefix(s, meter.InboxPrefix) || subject.HasPrefix(s, replyPrefix) || subject.HasPrefix(s, protocol.GatewayReplyPrefix)
+// isGeneratedReply reports whether a server has made up s as a reply subject, so that only responses go to it.
+func isGeneratedReply(s []byte) bool {
+	if subject.HasPrefix(s, "_") {
+		return subject.HasPrefix(s, replyPrefix) || subject.HasPrefix(s, protocol.GatewayReplyPrefix)
 	}
-	return subject.HasPrefix(s, ackPrefix) || subject.HasPrefix(s, "$JS.FC.") || subject.HasPrefix(s, "$SYS.") ||
-		subject.HasPrefix(s, "$MQTT.reply.")
+	return subject.HasPrefix(s, "$") && (subject.HasPrefix(s, ackPrefix) || subject.HasPrefix(s, "$JS.FC.") || subject.HasPrefix(s, "$MQTT.reply."))
 }
 
 // isStatus reports whether m is only a status, such as a consumer's heartbeat.
@@ -67,6 +70,20 @@ func (m *Msg) hasError() bool {
 	return subject.HasPrefix(h, "NATS/1.0 5") || subject.HasPrefix(h, "NATS/1.0 429") || bytes.Contains(h, []byte("\nNats-Service-Error"))
 }
 
+// acknowledgingStream returns the name of the stream whose acknowledgement m is, or nil.
+func (m *Msg) acknowledgingStream() []byte {
+	const maxAckBytes = 512
+	rest, isAck := cutPrefix(m.Wire, `{"stream":"`)
+	if !isAck || len(rest) > maxAckBytes {
+		return nil
+	}
+	end := max(bytes.IndexByte(rest, '"'), 0)
+	if end == 0 || !bytes.Contains(rest[end:], []byte(`"seq":`)) {
+		return nil
+	}
+	return rest[:end]
+}
+
 // publishedSubject returns the subject of m before any mapping.
 func (m *Msg) publishedSubject() []byte {
 	if m.unmapped != nil {
@@ -83,15 +100,51 @@ func (c *Conn) meterLocked() *meter.Meter {
 	return c.meter
 }
 
-// sentFlowLocked returns the flow of the client's messages to subj, or nil if they are not counted.
-func (c *Conn) sentFlowLocked(subj []byte) *meter.Flow {
-	if f := c.meter.SentAgain(subj); f != nil {
+// sentFlowLocked returns the flow of the client's messages on a subject, or nil if they are not counted. mapped is that
+// subject after any mapping. It may release the lock for a moment.
+func (c *Conn) sentFlowLocked(published, mapped []byte) *meter.Flow {
+	now := c.lastRead.Load()
+	if f := c.meter.SentAgain(published, now); f != nil {
 		return f
 	}
-	if isPlumbing(subj) || c.meterLocked() == nil {
+	if c.meterLocked() == nil {
 		return nil
 	}
-	return c.meter.Sent(subj)
+	if f := c.meter.SentAlike(published, now); f != nil {
+		return f
+	}
+	c.outbound.mu.Unlock()
+	x := c.Account().matchForFlow(published, mapped)
+	defer x.release()
+	c.outbound.mu.Lock()
+	if c.meterLocked() == nil {
+		return nil
+	}
+	return c.meter.Sent(published, &x.Match, now)
+}
+
+// countSentLocked counts messages of the client, and returns their flow or nil.
+func (c *Conn) countSentLocked(x *sentMsgs) (f *meter.Flow) {
+	if !x.isDropped {
+		f = c.sentFlowLocked(x.published, x.mapped)
+	} else if c.meterLocked() != nil {
+		f = c.meter.Dropped(x.published)
+	}
+	if f == nil {
+		return nil
+	}
+	f.Count(x.count, x.size)
+	if x.isDropped {
+		f.CountDropped(x.count)
+	}
+	return f
+}
+
+// sentMsgs describes messages that a client has published on one subject.
+type sentMsgs struct {
+	published, mapped []byte
+	count, size       int
+	isDropped         bool
 }
 
 // CountSent counts a message that p's client has published. Call it after Conn.RecordOrIntercept, if at all.
@@ -99,6 +152,7 @@ func (p *Publisher) CountSent(m *Msg, isDropped bool) {
 	s := &p.flows
 	if s.isRecorded {
 		s.isRecorded, s.startsFlowBurst = false, false
+		p.countIfAck(m, isDropped)
 		return
 	}
 	isOrdinary := m.Trace == nil && len(m.Subject) > 0 && !mayBePlumbing(m.Subject[0]) && m.Size() < minUnsampledBytes
@@ -110,60 +164,61 @@ func (p *Publisher) CountSent(m *Msg, isDropped bool) {
 }
 
 func (p *Publisher) countSentSlowly(m *Msg, isDropped bool) {
-	s, subj := &p.flows, m.publishedSubject()
-	s.startsFlowBurst = !isPlumbing(subj) && !m.IsTraceOnly()
-	if !s.startsFlowBurst {
-		return
+	s, x := &p.flows, sentMsgs{m.publishedSubject(), m.Subject, 1, m.Size(), isDropped}
+	s.startsFlowBurst = !isPlumbing(x.published) && !m.IsTraceOnly()
+	switch {
+	case !s.startsFlowBurst:
+		p.countIfAck(m, isDropped)
+	case x.size >= minUnsampledBytes:
+		p.conn.countSentExactly(&x)
+	case !s.sampler.Skip(x.size, isDropped, p.conn.lastRead.Load()):
+		p.sample(&x)
 	}
-	if size := m.Size(); size >= minUnsampledBytes {
-		p.conn.countSentExactly(subj, 1, size, isDropped)
-	} else if !s.sampler.Skip(size, isDropped, p.conn.lastRead.Load()) {
-		p.sample(subj, size, isDropped)
+}
+
+func (p *Publisher) countIfAck(m *Msg, isDropped bool) {
+	if !isDropped && subject.HasPrefix(m.Subject, ackPrefix) {
+		p.conn.countAck(m)
 	}
 }
 
 // CountRefused counts a client's message that its permissions or a mapping have kept from being published.
 func (p *Publisher) CountRefused(m *Msg) {
-	c := p.conn
+	c, subj := p.conn, m.publishedSubject()
 	if len(m.Reply) == 0 || m.IsTraceOnly() {
 		p.CountSent(m, true)
 		return
 	}
+	if isGeneratedReply(subj) || m.Account.isPullSubject(m.Subject) {
+		return
+	}
 	c.outbound.mu.Lock()
 	defer c.outbound.mu.Unlock()
-	if f := c.sentFlowLocked(m.publishedSubject()); f != nil && !m.Account.isPullSubject(m.Subject) {
+	if c.meterLocked() != nil {
+		f := c.meter.Dropped(subj)
 		f.Count(1, m.Size())
 		f.CountRequest()
 		f.CountUndelivered()
 	}
 }
 
-func (p *Publisher) sample(subj []byte, size int, isDropped bool) {
+func (p *Publisher) sample(x *sentMsgs) {
 	c := p.conn
 	if !c.broker.countsFlows.Load() {
 		return
 	}
 	c.outbound.mu.Lock()
-	if f := c.sentFlowLocked(subj); f != nil {
-		countSent(f, 1, size, isDropped)
-		p.flows.sampler.Sample(c.meter, f, isDropped, c.lastRead.Load())
+	p.flows.sampler.Commit(c.meter) // before the interest of their flow changes
+	if f := c.countSentLocked(x); f != nil {
+		p.flows.sampler.Sample(f, x.isDropped, c.lastRead.Load())
 	}
 	c.outbound.mu.Unlock()
 }
 
-func (c *Conn) countSentExactly(subj []byte, msgs, size int, isDropped bool) {
+func (c *Conn) countSentExactly(x *sentMsgs) {
 	c.outbound.mu.Lock()
-	if f := c.sentFlowLocked(subj); f != nil {
-		countSent(f, msgs, size, isDropped)
-	}
+	c.countSentLocked(x)
 	c.outbound.mu.Unlock()
-}
-
-func countSent(f *meter.Flow, msgs, size int, isDropped bool) {
-	f.Count(msgs, size)
-	if isDropped {
-		f.CountDropped(msgs)
-	}
 }
 
 // countSentBurst counts the messages of a client's burst, except the first.
@@ -174,13 +229,13 @@ func (p *Publisher) countSentBurst(isDropped bool) {
 	case !p.flows.startsFlowBurst:
 		c.recordResponseBurst(b.subject, msgs)
 	case msgs >= minUnsampledBurst || size >= minUnsampledBytes:
-		c.countSentExactly(b.subject, msgs, size, isDropped)
+		c.countSentExactly(&sentMsgs{b.subject, b.subject, msgs, size, isDropped})
 	default:
 		for ; msgs > 0; msgs-- {
 			share := size / msgs
 			size -= share
 			if !p.flows.sampler.Skip(share, isDropped, c.lastRead.Load()) {
-				p.sample(b.subject, share, isDropped)
+				p.sample(&sentMsgs{b.subject, b.subject, 1, share, isDropped})
 			}
 		}
 	}
@@ -196,33 +251,50 @@ func (p *Publisher) commitFlows() {
 	p.conn.outbound.mu.Unlock()
 }
 
-// flowLocked returns the flow of a client's subscription, or nil if it has none. s must be an original.
-func (s *Subscription) flowLocked() *meter.Flow {
-	if s.flow.IsLive() {
+// flowLocked returns the flow of a client's subscription or shadow that is getting a message, or nil if it has none.
+func (s *Subscription) flowLocked(isRequest bool) *meter.Flow {
+	if !isRequest && s.Original().isInboxLocked() {
+		return nil
+	}
+	if s.flow.IsAt(s.flowStep) {
 		return s.flow
 	}
 	return s.findFlowLocked()
 }
 
-func (s *Subscription) findFlowLocked() *meter.Flow {
-	// A subscription to everything also gets the client's own responses, which does not make it an inbox.
-	if s.responses > 0 && !strings.HasSuffix(s.subject, ">") {
-		return nil
-	}
-	if s.closed.Load() || isPlumbing([]byte(s.subject[:min(len(s.subject), 16)])) || s.conn.meterLocked() == nil {
-		return nil
-	}
-	s.flow = s.conn.meter.Received(s.subject, s.queue)
-	return s.flow
+// isInboxLocked reports whether s is for responses. A subscription to everything also gets its client's responses,
+// which does not make it an inbox.
+func (s *Subscription) isInboxLocked() bool {
+	return (s.responses > 0 && !strings.HasSuffix(s.subject, ">")) || (mayBePlumbing(s.subject[0]) && isPlumbing(s.subjectStart()))
 }
 
-// countReceivedLocked counts a message for the client's subscription s, and returns its flow or nil. A consumer's
-// deliveries and statuses are not counted here.
+// subjectStart returns enough of the subject for isPlumbing, which is short enough to need no allocation.
+func (s *Subscription) subjectStart() []byte { return []byte(s.subject[:min(len(s.subject), 16)]) }
+
+func (s *Subscription) findFlowLocked() *meter.Flow {
+	own := s.Original()
+	if s.closed.Load() || isGeneratedReply(own.subjectStart()) || s.conn.meterLocked() == nil {
+		return nil
+	}
+	matched := meter.Subscription{Subject: s.subject, Queue: s.queue}
+	if s != own {
+		matched.Account = s.acc.name
+	}
+	f := s.conn.meter.Received(own.subject, &matched)
+	if own.flow != f { // for ListPresentFlows
+		own.flow, own.flowStep = f, meter.NoStep
+	}
+	s.flow, s.flowStep = f, f.Step()
+	return f
+}
+
+// countReceivedLocked counts a message for the client's subscription or shadow s, and returns its flow or nil. A
+// consumer's deliveries and statuses are not counted here.
 func (s *Subscription) countReceivedLocked(m *Msg) *meter.Flow {
 	if len(m.DeliverSubject) > 0 || m.isStatus() {
 		return nil
 	}
-	f := s.flowLocked()
+	f := s.flowLocked(len(m.Reply) > 0)
 	if f != nil {
 		f.Count(1, m.Size())
 	}
@@ -233,7 +305,7 @@ func (s *Subscription) countReceivedLocked(m *Msg) *meter.Flow {
 func (p *Publisher) countReceivedBurstLocked(s *Subscription) {
 	b := &p.burst
 	if s.conn.mayAwait(b.subject) {
-		isReply, wasOpen := s.conn.openRequests.Load().table.Answer(b.subject, meter.Sent, b.count, p.cachedBatchStart(), false)
+		isReply, wasOpen := s.conn.openRequests.Load().table.Answer(b.subject, meter.Sent, &meter.Response{Count: b.count}, p.cachedBatchStart())
 		if wasOpen {
 			s.countResponseLocked()
 		}
@@ -241,7 +313,7 @@ func (p *Publisher) countReceivedBurstLocked(s *Subscription) {
 			return
 		}
 	}
-	if f := s.flowLocked(); f != nil {
+	if f := s.flowLocked(false); f != nil {
 		f.Count(b.count, b.msgBytes)
 	}
 }
@@ -259,7 +331,7 @@ func (p *Publisher) countRefusedByClient(m *Msg, why string, sub *Subscription) 
 	o := &sub.conn.outbound
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if f := sub.Original().countReceivedLocked(m); f != nil {
+	if f := sub.countReceivedLocked(m); f != nil {
 		f.CountDropped(1)
 	}
 }

@@ -24,35 +24,63 @@ func (b *Broker) CountFlows(on bool) {
 		c.closeMeterLocked()
 		return true
 	})
-	b.TakeFlows()
+	b.TakeFlows(func([]flows.Sample) {})
 }
 
-// TakeFlows returns what clients have sent and received since the last call, including the clients that have left. It
-// also decides which requests have had no response. Several samples may have the same key and instance, and no instance
-// names its server.
-func (b *Broker) TakeFlows() []flows.Sample {
+// TakeFlows passes to add what clients have done since the last call, including the clients that have left. It also
+// decides which requests have had no response, and reports whether some are still open. Several samples may have the
+// same key and instance, and no instance names its server. The list is valid only during the call.
+func (b *Broker) TakeFlows(add func([]flows.Sample)) (hasOpenRequests bool) {
 	var samples []flows.Sample
 	now := mono.Now()
 	b.EachConn(func(c *Conn) bool {
-		first := len(samples)
+		samples = samples[:0]
 		c.outbound.mu.Lock()
 		grant := c.grant.Load()
 		if c.meter != nil {
-			if r := c.openRequests.Load(); r != nil {
-				r.table.Expire(now)
+			if r := c.openRequests.Load(); r != nil && r.table.Expire(now) {
+				hasOpenRequests = true
 			}
 			samples = c.meter.Take(samples, now)
 		}
 		c.outbound.mu.Unlock()
-		c.completeSamples(samples[first:], grant)
+		add(c.completeSamples(samples, grant))
 		return true
 	})
-	lacksMemory := memlimit.IsFull(true)
+	b.flowBudget.SetLacksMemory(memlimit.IsFull(true))
 	for acc := range b.Accounts() {
-		acc.flows.SetLacksMemory(lacksMemory)
-		samples = acc.flows.Take(samples, now)
+		add(acc.flows.Take(samples[:0], now))
 	}
-	return samples
+	return hasOpenRequests
+}
+
+// FlowBytes returns how much of their budget the meters use.
+func (b *Broker) FlowBytes() int { return b.flowBudget.Bytes() }
+
+// ListPresentFlows returns the keys of the clients' subscriptions that have had a flow. For each client, it also has a
+// key without a role.
+func (b *Broker) ListPresentFlows() map[flows.Key]bool {
+	present := make(map[flows.Key]bool)
+	b.EachConn(func(c *Conn) bool {
+		c.outbound.mu.Lock()
+		hasMeter := c.meter != nil
+		c.outbound.mu.Unlock()
+		if !hasMeter {
+			return true
+		}
+		client, _ := c.describeForFlows(c.Grant())
+		present[client] = true
+		subs := c.Subscriptions()
+		c.outbound.mu.Lock()
+		defer c.outbound.mu.Unlock()
+		for _, s := range subs {
+			if s.flow != nil {
+				present[withClient(s.flow.Key(), client)] = true
+			}
+		}
+		return true
+	})
+	return present
 }
 
 // NameAccounts sets the AccountName of the flows whose account has one on this server.
@@ -64,19 +92,36 @@ func (b *Broker) NameAccounts(list []flows.Flow) {
 	}
 }
 
+// describeForFlows returns the client's part of the keys of its flows, and its name. g is its grant.
+func (c *Conn) describeForFlows(g *Grant) (client flows.Key, name string) {
+	name = redact.Truncate(cmp.Or(c.Name(), g.UserName, g.User))
+	return flows.Key{Account: g.Account.name, Client: flows.FoldName(name), ByUser: name != "" && c.Name() == ""}, name
+}
+
+func withClient(key, client flows.Key) flows.Key {
+	key.Account = client.Account
+	key.Client, key.ByUser = client.Client, client.ByUser
+	return key
+}
+
 // completeSamples adds what a meter does not know. g is the grant that the client had when they were taken.
-func (c *Conn) completeSamples(samples []flows.Sample, g *Grant) {
+//
+// It appends a sample for each consumer of another account, which must have its totals but not the worker's name.
+func (c *Conn) completeSamples(samples []flows.Sample, g *Grant) []flows.Sample {
 	if len(samples) == 0 {
-		return
+		return samples
 	}
-	name := redact.Truncate(cmp.Or(c.Name(), g.UserName, g.User))
-	client, byUser := flows.FoldName(name), name != "" && c.Name() == ""
-	for i := range samples {
+	client, name := c.describeForFlows(g)
+	for i := range len(samples) {
 		s := &samples[i]
-		s.Key.Account = g.Account.name
-		s.Key.Client, s.Key.ByUser = client, byUser
-		s.Instance = flows.Instance{CID: c.id, Name: name}
+		s.Key, s.Instance = withClient(s.Key, client), flows.Instance{CID: c.id, Name: name}
+		if s.Key.Role == flows.Consume && len(s.Interest) > 0 {
+			exported := flows.Sample{Key: withClient(s.Key, flows.Key{Account: s.Interest[0].Account, Client: flows.OtherAccounts})}
+			exported.Counts.Add(s.Counts)
+			samples = append(samples, exported)
+		}
 	}
+	return samples
 }
 
 // leaveFlows gives the client's last counts to its account, and counts nothing more until rejoinFlows. Call it on the
@@ -100,8 +145,7 @@ func (c *Conn) leaveFlows() {
 	}
 	o.mu.Unlock()
 	if len(samples) > 0 {
-		c.completeSamples(samples, c.Grant())
-		c.Account().flows.Keep(samples, now)
+		c.Account().flows.Keep(c.completeSamples(samples, c.Grant()), now)
 	}
 }
 

@@ -3,6 +3,8 @@ package core
 import (
 	"fmt"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/flows"
 )
 
 // Idle clients and subscriptions have no meter and no flow.
@@ -11,7 +13,9 @@ func TestIdleClientHasNoMeter(t *testing.T) {
 	b.broker.CountFlows(true)
 	c := b.join(KindClient, "A")
 	c.sub("idle 1")
-	if samples := b.broker.TakeFlows(); len(samples) > 0 || c.meter != nil {
+	var samples []flows.Sample
+	b.broker.TakeFlows(func(taken []flows.Sample) { samples = append(samples, taken...) })
+	if len(samples) > 0 || c.meter != nil {
 		t.Errorf("got %v and the meter %v", samples, c.meter)
 	}
 }
@@ -28,6 +32,6 @@ func BenchmarkTakeFlowsOfIdleClients(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		w.broker.TakeFlows()
+		w.broker.TakeFlows(func([]flows.Sample) {})
 	}
 }

@@ -200,6 +200,7 @@ func (a *Account) AddHandler(subject, queue string, h MsgHandler, opts ...Handle
 	s := newSubscription(a, nil, []byte(subject), []byte(queue), nil, mono.Now())
 	s.handler, s.batchesInterest = withPanicRecovery(h, opts), slices.Contains(opts, WithBatchedInterest)
 	s.isPreferred, s.servesUsers = slices.Contains(opts, WithLocalPreference), slices.Contains(opts, withUsersAsReceivers)
+	s.isOfflineStream = slices.Contains(opts, asOfflineStream)
 	if err := a.insertSubscription(s); err != nil {
 		return nil, err
 	}
@@ -398,4 +399,6 @@ const (
 	// withUsersAsReceivers is for the handlers of imports and of users' streams, which get no subject that is private
 	// to servers.
 	withUsersAsReceivers
+	// asOfflineStream is for AddOfflineStreamHandler.
+	asOfflineStream
 )

@@ -65,7 +65,7 @@ func (p *Publisher) deliverToMQTT(sub *Subscription, subject, reply []byte, m *M
 	}
 	o.mu.Lock()
 	counted.delivered++
-	counted.countReceivedLocked(m)
+	sub.countReceivedLocked(m)
 	o.mu.Unlock()
 	if memlimit.IsLimited() {
 		p.awaitBudget(c) // queueForMQTT cannot wait, because its caller holds the client's lock

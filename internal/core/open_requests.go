@@ -75,14 +75,16 @@ func (c *Conn) recordPublished(r *openRequests, m *Msg, isRequest bool) {
 	isResponse := false
 	c.outbound.mu.Lock()
 	if r.table.MayHave(m.Subject, meter.Received) {
-		isResponse, _ = r.table.Answer(m.Subject, meter.Received, 1, now, m.isErrorResponse())
+		x := meter.Response{Count: 1, IsError: m.isErrorResponse(), IsRequest: isRequest}
+		isResponse, _ = r.table.Answer(m.Subject, meter.Received, &x, now)
 		s.isRecorded = s.isRecorded || isResponse
 	}
 	if isRequest {
-		if !isResponse && !m.IsTraceOnly() {
-			s.request = c.sentFlowLocked(m.publishedSubject())
+		if !isResponse && !m.IsTraceOnly() && !isGeneratedReply(m.publishedSubject()) {
+			s.request = c.sentFlowLocked(m.publishedSubject(), m.Subject)
 		}
 		if f := s.request; f != nil {
+			c.noteIfEphemeralLocked(m)
 			f.Count(1, m.Size())
 			f.CountRequest()
 		}
@@ -95,7 +97,7 @@ func (c *Conn) recordPublished(r *openRequests, m *Msg, isRequest bool) {
 func (c *Conn) recordResponseBurst(subj []byte, n int) {
 	if r := c.openRequests.Load(); r != nil && r.table.MayHave(subj, meter.Received) {
 		c.outbound.mu.Lock()
-		r.table.Answer(subj, meter.Received, n, c.lastRead.Load(), false)
+		r.table.Answer(subj, meter.Received, &meter.Response{Count: n}, c.lastRead.Load())
 		c.outbound.mu.Unlock()
 	}
 }
@@ -106,16 +108,17 @@ func (c *Conn) mayAwait(subj []byte) bool {
 	return r != nil && r.table.MayHave(subj, meter.Sent)
 }
 
-// recordDeliveryLocked records a message that is not from a consumer. s is the client's own subscription, and subj and
-// reply are what the client sees.
+// recordDeliveryLocked records a message that is not from a consumer. s may be a shadow. subj and reply are what the
+// client sees.
 func (p *Publisher) recordDeliveryLocked(s *Subscription, m *Msg, subj, reply []byte) {
 	c, now := s.conn, p.cachedBatchStart()
 	isReply := false
 	if c.mayAwait(subj) {
 		var wasOpen bool
-		isReply, wasOpen = c.openRequests.Load().table.Answer(subj, meter.Sent, 1, now, m.isErrorResponse())
+		x := meter.Response{Count: 1, IsError: m.isErrorResponse(), IsRequest: len(reply) > 0, Stream: m.acknowledgingStream()}
+		isReply, wasOpen = c.openRequests.Load().table.Answer(subj, meter.Sent, &x, now)
 		if wasOpen {
-			s.countResponseLocked()
+			s.Original().countResponseLocked()
 		}
 	}
 	var f *meter.Flow

@@ -299,15 +299,11 @@ func (w *previewer) addLinkWithoutInterest(sub *Subscription) {
 // AddOfflineStreamHandler is like AddStreamHandler, for a handler that refuses the messages of a stream that is
 // offline. It gets nothing from stream imports.
 func (a *Account) AddOfflineStreamHandler(stream, subject string, h MsgHandler) (*Subscription, error) {
-	s, err := a.AddHandler(subject, "", h, StreamHandlerOptions(stream, subject)...)
-	if err == nil {
-		s.isOfflineStream.Store(true)
-	}
-	return s, err
+	return a.AddHandler(subject, "", h, append(StreamHandlerOptions(stream, subject), asOfflineStream)...)
 }
 
 // IsOfflineStream reports whether s comes from AddOfflineStreamHandler.
-func (s *Subscription) IsOfflineStream() bool { return s.isOfflineStream.Load() }
+func (s *Subscription) IsOfflineStream() bool { return s.isOfflineStream }
 
 // ProbeStream asks the stream behind t whether it would store a message of the given size in bytes. The stream checks a
 // trace-only message that nobody else gets, and publishes the trace on dest in the account acc. ProbeStream reports

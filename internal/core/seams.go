@@ -52,6 +52,8 @@ type Gateways interface {
 	// Subscriptions returns the other clusters' subscriptions that match subject, nearest cluster first. If subject is
 	// nil, it returns all their subscriptions in acc.
 	Subscriptions(acc *Account, subject []byte) []GatewaySubscription
+	// AppendInterest is like Subscriptions for one subject, but allocates nothing.
+	AppendInterest(dst []sublist.Key, acc *Account, subject []byte) []sublist.Key
 	// OutboundLinks returns the connections on which messages may be sent, one for each other cluster.
 	OutboundLinks() []*Conn
 }

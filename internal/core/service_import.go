@@ -91,11 +91,15 @@ func (a *Account) replaceServiceImports(list []*ServiceImport) bool {
 	var removed, added []*Subscription
 	for _, im := range d.retired {
 		removed = append(removed, im.sub)
+		a.importsBySub.Delete(im.sub)
 	}
 	for _, im := range d.added {
 		im.importer = a
 		im.sub = a.newPrivateHandler(im.Local, im.deliver, WithTraceOnly, withUsersAsReceivers)
 		added = append(added, im.sub)
+		if !im.From.IsSystem() { // spares most accounts the map
+			a.importsBySub.Store(im.sub, im)
+		}
 	}
 	a.replaceSubscriptions(removed, added)
 	return true

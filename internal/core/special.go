@@ -107,6 +107,9 @@ func (p *Publisher) publishSpecial(m *Msg) (delivered bool) {
 	}
 	if subject.HasPrefix(m.Subject, ackPrefix) {
 		p.keepFromNamesakes(m, r)
+		if m.From.IsLink() && p.conn != nil && !p.conn.PeerIsMidge() {
+			p.countUnseenAck(m)
+		}
 	}
 	return p.publishPossiblyToStream(m, r)
 }

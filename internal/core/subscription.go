@@ -37,7 +37,6 @@ type Subscription struct {
 	needsDeliveryCheck atomic.Bool
 	closed             atomic.Bool
 	hasPulls           atomic.Bool // see HasPulls
-	isOfflineStream    atomic.Bool // see AddOfflineStreamHandler
 	// weight is the number of queue group members that a remote queue subscription represents. It is 1 for all other
 	// subscriptions.
 	weight atomic.Int32
@@ -48,7 +47,9 @@ type Subscription struct {
 	hasConsumer bool // a JetStream consumer has delivered to it; guarded by the connection's Outbound.mu
 	// responses counts the deliveries that have answered an open request. It is guarded by the connection's
 	// Outbound.mu.
-	responses uint32
+	responses       uint32
+	flowStep        uint16 // at which flow was found; guarded like flow
+	isOfflineStream bool   // see AddOfflineStreamHandler; immutable
 
 	// shadows are the copies of this subscription that stream imports have added to the exporting accounts. The field
 	// is guarded by the connection's mu or, for an internal subscription, by the account's handlersMu. Few

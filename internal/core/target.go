@@ -19,6 +19,7 @@ type linkTarget struct {
 	renamingImport *StreamImport // the import that changes the subject; nil if none does
 	viaImport      *StreamImport // one of the stream imports through which the link gets the message, or nil
 	untraced       bool          // the link gets the message only through imports that forbid tracing
+	isOverheard    bool          // the link gets the message only for subscriptions that are eavesdroppers
 	reply          []byte        // replaces the message's reply subject, unless nil
 	queues         [][]byte
 	marks          string  // for the envelope; see Crossing.AddMarks
@@ -71,7 +72,11 @@ func (p *Publisher) addLinkTarget(first int, m *Msg, sub *Subscription, queue st
 	if im != nil && im.toLocal == nil {
 		im = nil
 	}
+	numTargets := len(p.links)
 	t := p.findOrAddLinkTarget(first, m, sub.conn, im, untraced)
+	if len(m.DeliverSubject) > 0 {
+		t.isOverheard = sub.IsEavesdropper() && (t.isOverheard || len(p.links) > numTargets)
+	}
 	t.viaImport = cmp.Or(t.viaImport, sub.viaImport)
 	if queue != "" {
 		t.addQueue(queue)
@@ -181,6 +186,8 @@ func (p *Publisher) sendToLinks(first int, m *Msg) (delivered bool) {
 		delivered = delivered || refused == "" || (refused == trace.NotDeliveredTooLarge && len(m.DeliverSubject) > 0)
 		if refused != "" {
 			p.countRefusedDelivery(m, refused, t.conn)
+		} else if len(m.DeliverSubject) > 0 && !t.isOverheard && !t.conn.PeerIsMidge() && !m.intent.isAboutState() {
+			p.countUnseenDelivery(m)
 		}
 	}
 	p.truncateLinkTargets(first)

@@ -6,11 +6,13 @@ package flows
 import (
 	"encoding/binary"
 	"errors"
+	"math"
 	"reflect"
 	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/field"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // MaxTextBytes is the length to which names and subjects are cut.
@@ -70,6 +72,51 @@ func (c *codec) report(r *Report) {
 	}
 	c.flag(&r.Shortened)
 	c.flag(&r.Restricted)
+	if c.isReading && len(c.data) == 0 { // 0.7.0 ends here
+		r.inferDeclared()
+		return
+	}
+	for i := range r.Flows[:min(len(r.Flows), maxDecodedFlows)] {
+		c.patternAndInterest(&r.Flows[i])
+	}
+}
+
+func (c *codec) patternAndInterest(f *Flow) {
+	c.text(&f.Declared)
+	c.flag(&f.IsExact)
+	c.flag(&f.IsFolded)
+	c.signed(&f.BacklogGrowth)
+	transferList(c, &f.Interest, MaxInterest, func(x *Interest) {
+		c.text(&x.Account, &x.Stream)
+		transferInteger(c, &x.ID, math.MaxUint32)
+		transferInteger(c, &x.Form, math.MaxUint32)
+		c.flag(&x.IsKept)
+		c.number(&x.Messages)
+	})
+}
+
+// inferDeclared sets the patterns of a report that has none. A "*" in a subscription may stand for an id in a subject
+// without wildcards, so most such subscriptions do not count as declared.
+func (r *Report) inferDeclared() {
+	declared := make(map[string][]string) // by account
+	for i := range r.Flows {
+		f := &r.Flows[i]
+		_, rest, _ := strings.Cut(f.Subject, ".")
+		hasOneWord := rest != "" && strings.Trim(rest, "*.") == ""
+		if f.Role == Receive && f.Subject != Other && (f.Queue != "" || hasOneWord || strings.HasSuffix(f.Subject, ">")) {
+			f.Declared = f.Subject
+			declared[f.Account] = append(declared[f.Account], f.Subject)
+		}
+	}
+	for i := range r.Flows {
+		f := &r.Flows[i]
+		for _, pattern := range declared[f.Account] {
+			isBetter := f.Declared == "" || subject.IsMoreSpecific(pattern, f.Declared)
+			if f.Role == Send && HasWord(pattern) && isBetter && subject.IsSubset(f.Subject, pattern) {
+				f.Declared = pattern
+			}
+		}
+	}
 }
 
 func (c *codec) flow(f *Flow) {
@@ -130,7 +177,7 @@ func (c *codec) number(v *uint64) {
 	*v, c.data = n, c.data[size:]
 }
 
-func transferInteger[T ~int | ~int64](c *codec, v *T, limit T) {
+func transferInteger[T ~int | ~int64 | ~uint32](c *codec, v *T, limit T) {
 	n := uint64(*v)
 	c.number(&n)
 	switch {
@@ -151,6 +198,14 @@ func transferList[T any](c *codec, list *[]T, limit int, element func(*T)) {
 			*list = append(*list, *new(T))
 		}
 		element(&(*list)[i])
+	}
+}
+
+func (c *codec) signed(v *int64) {
+	n := uint64(*v)
+	c.number(&n)
+	if c.isReading {
+		*v = int64(n)
 	}
 }
 

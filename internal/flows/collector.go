@@ -18,8 +18,6 @@ type Source interface {
 // Collector gathers what a server's streams have to report. It knows only the sources that have counted something, so
 // the others cost nothing. It is safe for concurrent use, and its lock is a leaf. The zero value is off.
 type Collector struct {
-	Volatile Volatile
-
 	wake atomic.Pointer[func()] // nil while it is off
 
 	mu      sync.Mutex
@@ -44,7 +42,7 @@ func (c *Collector) Enlist(s Source) {
 	c.mu.Lock()
 	c.sources = append(c.sources, s)
 	c.mu.Unlock()
-	c.notify()
+	c.Wake()
 }
 
 // Mark notes that something has just happened.
@@ -55,10 +53,11 @@ func (c *Collector) Mark(m Mark) {
 		c.marks = append(c.marks, m)
 	}
 	c.mu.Unlock()
-	c.notify()
+	c.Wake()
 }
 
-func (c *Collector) notify() {
+// Wake says that there is something to take, here or from the clients.
+func (c *Collector) Wake() {
 	if wake := c.wake.Load(); wake != nil {
 		(*wake)()
 	}

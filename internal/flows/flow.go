@@ -6,8 +6,12 @@ import "time"
 // servers coincide.
 const Step = 10 * time.Second
 
-// Other stands in a Key for the names or subjects that are past a limit. No subject has a space.
-const Other = "(all other)"
+// These stand in a Key for what is not told apart. No subject has a space.
+const (
+	Other         = "(all other)"      // the names or subjects that are past a limit, or are not kept
+	OtherAccounts = "(other accounts)" // the workers that reach a consumer through an import
+	OtherServers  = "(other servers)"  // the workers that are connected to a nats-server
+)
 
 // Role says what a client does in a flow.
 type Role string
@@ -31,6 +35,9 @@ type Key struct {
 	Consumer string `json:"consumer,omitempty"`
 }
 
+// IsOfStream reports whether k is what a stream itself republishes, or copies from its origins.
+func (k Key) IsOfStream() bool { return k.Stream != "" && k.Role != Consume }
+
 // Counts is what happened in a flow during some time. The Counts of different times or servers can be added.
 type Counts struct {
 	Messages uint64 `json:"messages"`
@@ -44,6 +51,8 @@ type Counts struct {
 
 	Took   Histogram `json:"took,omitzero"`   // until the response, or from the delivery until the acknowledgement
 	Waited Histogram `json:"waited,omitzero"` // in the stream, until the first delivery
+	// BacklogGrowth is by how many the messages that wait for a consumer have become more, as each worker has seen it.
+	BacklogGrowth int64 `json:"backlog_growth,omitempty"`
 
 	Sampled bool `json:"sampled,omitempty"` // the client's total is exact, but its subjects and times are estimates
 }
@@ -60,4 +69,20 @@ type Sample struct {
 	Key      Key
 	Instance Instance
 	Counts   Counts
+	Pattern  Pattern
+	Interest []Interest
+}
+
+// Add adds another sample of the same flow.
+func (s *Sample) Add(other *Sample) {
+	s.Counts.Add(other.Counts)
+	s.Pattern.Merge(other.Pattern)
+	for _, x := range other.Interest {
+		s.Interest, _ = AddInterest(s.Interest, x)
+	}
+}
+
+// Flow returns s as a flow with one instance, which shares the lists of s.
+func (s *Sample) Flow() *Flow {
+	return &Flow{Key: s.Key, Counts: s.Counts, Pattern: s.Pattern, Interest: s.Interest, Instances: []InstanceCounts{{s.Instance, s.Counts}}}
 }

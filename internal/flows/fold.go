@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 const (
@@ -24,15 +26,15 @@ const (
 //
 // A token that looks like an id becomes "*". The key in a bucket, the name of an object, and the end of a very long
 // subject become ">".
-func FoldSubject(subject string) string { return string(AppendPattern(nil, []byte(subject))) }
+func FoldSubject(subj string) string { return string(AppendPattern(nil, []byte(subj))) }
 
 // AppendPattern appends the result of FoldSubject to dst.
-func AppendPattern(dst, subject []byte) []byte {
+func AppendPattern(dst, subj []byte) []byte {
 	limit := len(dst) + MaxPatternBytes - len(".>")
-	isAPI := bytes.HasPrefix(subject, []byte("$JS."))
+	isAPI := bytes.HasPrefix(subj, []byte("$JS."))
 	isName := false // of a bucket or stream, which is chosen by hand more often than not
 	for left := maxPatternTokens; ; left-- {
-		token, rest, hasRest := cutToken(subject)
+		token, rest, hasRest := cutToken(subj)
 		if left == 0 || len(dst)+min(len(token), maxWordBytes) >= limit || (!hasRest && string(token) == ">") {
 			return append(dst, '>')
 		}
@@ -44,7 +46,7 @@ func AppendPattern(dst, subject []byte) []byte {
 		if !hasRest {
 			return dst
 		}
-		dst, subject = append(dst, '.'), rest
+		dst, subj = append(dst, '.'), rest
 		switch {
 		case string(token) == "$KV", string(token) == "$O": // BUCKET.KEY
 			left, isName = min(left, 2), true
@@ -57,13 +59,13 @@ func AppendPattern(dst, subject []byte) []byte {
 }
 
 // cutToken is faster than bytes.Cut for the few bytes of a token.
-func cutToken(subject []byte) (token, rest []byte, hasRest bool) {
-	for i, c := range subject {
+func cutToken(subj []byte) (token, rest []byte, hasRest bool) {
+	for i, c := range subj {
 		if c == '.' {
-			return subject[:i], subject[i+1:], true
+			return subj[:i], subj[i+1:], true
 		}
 	}
-	return subject, nil, false
+	return subj, nil, false
 }
 
 // The classes of bytes.
@@ -155,26 +157,61 @@ func isRandomLetters(text []byte, all uint8) bool {
 //
 // Numbers of one or two digits stay, because "worker-2" is one of few. Longer numbers, hexadecimal ids, UUIDs, NUIDs
 // and the suffixes of Kubernetes pods are ids.
-func FoldName(name string) string {
-	var folded []byte
+func FoldName(name string) string { return strings.ToValidUTF8(string(AppendName(nil, name)), "") }
+
+// AppendName appends the result of FoldName to dst, but leaves invalid UTF-8.
+func AppendName[S subject.Bytes](dst []byte, name S) []byte {
+	limit := len(dst) + maxNameBytes
 	isAfterID := false
-	for rest := []byte(name); len(rest) > 0 && len(folded) <= maxNameBytes; {
+	for rest := []byte(name); len(rest) > 0 && len(dst) <= limit; {
 		var separator, word []byte
 		separator, word, rest = cutWord(rest)
 		switch {
 		case isAfterID && continuesID(word):
 		case isIDInName(word):
-			folded = append(append(append(folded, separator...), wordBeforeNumber(word)...), '*')
+			dst = append(append(append(dst, separator...), wordBeforeNumber(word)...), '*')
 			isAfterID = true
 		default:
-			folded = append(append(folded, separator...), word...)
+			dst = append(append(dst, separator...), word...)
 			isAfterID = false
 		}
 	}
-	if len(folded) > maxNameBytes {
-		folded = append(folded[:maxNameBytes-1], '*')
+	if len(dst) > limit {
+		dst = append(dst[:limit-1], '*')
 	}
-	return strings.ToValidUTF8(string(folded), "")
+	return dst
+}
+
+// madeUpBytes is the length of the names that servers and libraries make up for consumers.
+const madeUpBytes = 8
+
+// AppendConsumer appends the name under which a consumer is counted. That of a durable one is chosen by hand, and stays
+// unless it has a NUID or the like.
+func AppendConsumer(dst, name []byte, isEphemeral bool) []byte {
+	hasCapital := bytes.ContainsFunc(name, unicode.IsUpper)
+	switch first, _, _ := bytes.Cut(name, []byte("_")); {
+	case isEphemeral && len(name) == madeUpBytes && hasCapital:
+		return append(dst, '*')
+	case isEphemeral, len(first) >= minRandomBytes && classesOf(first)&punctuation == 0 && isIDInName(first):
+		return AppendName(dst, name)
+	}
+	return append(dst, name...)
+}
+
+// LooksMadeUp guesses whether a consumer is ephemeral: digits, small letters and capitals take turns in its name more
+// often than in words.
+func LooksMadeUp(name []byte) bool {
+	const minTurns = 4
+	if len(name) != madeUpBytes || classesOf(name)&^(digit|hexLetter|otherLetter) != 0 {
+		return false
+	}
+	turns := 0
+	for i := 1; i < len(name); i++ {
+		if name[i]>>5 != name[i-1]>>5 { // each kind has a block of 32 in ASCII
+			turns++
+		}
+	}
+	return turns >= minTurns
 }
 
 // hasID reports whether a word in name is an id.

@@ -60,6 +60,25 @@ func TestFoldName(t *testing.T) {
 	}
 }
 
+func TestFoldConsumer(t *testing.T) {
+	for name, want := range map[string][2]string{ // if durable, and if ephemeral
+		"mail":                     {"mail", "mail"},
+		"shard-4711":               {"shard-4711", "shard-*"},
+		"xK3bQw9z":                 {"xK3bQw9z", "*"},
+		"QwErTyUiOpAsDfGhJkLzXc_1": {"*", "*"},
+	} {
+		got := [2]string{string(AppendConsumer(nil, []byte(name), false)), string(AppendConsumer(nil, []byte(name), true))}
+		if got != want {
+			t.Errorf("%s folds to %q, want %q", name, got, want)
+		}
+	}
+	for name, want := range map[string]bool{"xK3bQw9z": true, "Tr7mPa2c": true, "Billing2": false, "mailSend": false, "xK3bQw9": false} {
+		if got := LooksMadeUp([]byte(name)); got != want {
+			t.Errorf("LooksMadeUp(%q) = %v", name, got)
+		}
+	}
+}
+
 func FuzzFold(f *testing.F) {
 	f.Add("orders.4711.paid")
 	f.Add("$JS.API.DIRECT.GET.KV_u.$KV.u.key")

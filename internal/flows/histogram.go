@@ -105,5 +105,6 @@ func (c *Counts) Add(other Counts) {
 	c.Ignored += other.Ignored
 	c.Took.Add(other.Took)
 	c.Waited.Add(other.Waited)
+	c.BacklogGrowth += other.BacklogGrowth
 	c.Sampled = c.Sampled || other.Sampled
 }

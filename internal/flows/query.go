@@ -30,6 +30,8 @@ type Query struct {
 	Until   time.Time `json:"until,omitzero"`    // now if it is zero
 	Account string    `json:"account,omitempty"` // empty for all that the user may see
 	Detail  *Key      `json:"detail,omitempty"`  // only this flow, with its Series
+	// IsFolded makes Detail include the subjects under its pattern. It is that of the flow in an earlier report.
+	IsFolded bool `json:"folded,omitempty"`
 }
 
 // StepAt returns the length of the steps in which flows of the given age are kept. The extra minute lets a query for
@@ -100,9 +102,12 @@ func toNumber(b bool) uint64 {
 // RestOfClient returns the key under which a flow counts if its client has too many.
 func (k Key) RestOfClient() Key {
 	rest := Key{Account: k.Account, Role: k.Role, Client: k.Client, ByUser: k.ByUser}
-	if k.Role == Consume {
+	switch {
+	case k.Role == Consume:
 		rest.Stream, rest.Consumer = Other, Other
-	} else {
+	case k.IsOfStream():
+		rest.Stream = Other
+	default:
 		rest.Subject = Other
 	}
 	return rest
@@ -110,5 +115,6 @@ func (k Key) RestOfClient() Key {
 
 // RestOfAccount returns the key under which a flow counts if its account has too many.
 func (k Key) RestOfAccount() Key {
-	return Key{Account: k.Account, Role: k.Role, Client: Other}.RestOfClient()
+	k.Client, k.ByUser = Other, false
+	return k.RestOfClient()
 }

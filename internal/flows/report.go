@@ -10,6 +10,7 @@ type Report struct {
 	Since time.Time `json:"since"`
 	Until time.Time `json:"until"`
 	Flows []Flow    `json:"flows"`
+	Lines []Line    `json:"lines,omitempty"` // set by Finish
 	Paths []Path    `json:"paths,omitempty"`
 	Marks []Mark    `json:"marks,omitempty"`
 	Total []Point   `json:"total,omitempty"` // of all flows with the role Send, step by step
@@ -38,7 +39,9 @@ func AccountNames(reports ...*Report) func(account string) string {
 type Flow struct {
 	Key
 	Counts
-	AccountName string `json:"account_name,omitempty"` // in operator mode, where Account is a public key
+	Pattern
+	Interest    []Interest `json:"-"`                      // until Report.Finish
+	AccountName string     `json:"account_name,omitempty"` // in operator mode, where Account is a public key
 
 	Domain    string           `json:"domain,omitempty"`    // the JetStream domain of Stream
 	Instances []InstanceCounts `json:"instances,omitempty"` // a limited number, the worst first
@@ -70,11 +73,21 @@ type Place struct {
 // Path says that messages get from one place to another without a client. A mapping that leaves some messages their
 // subject has a path from that subject to itself.
 type Path struct {
-	Kind   string `json:"kind"` // import, mapping, stream, mirror, source or republish
+	Kind   string `json:"kind"`
 	From   Place  `json:"from"`
 	To     Place  `json:"to"`
 	Domain string `json:"domain,omitempty"` // the JetStream domain of the stream whose configuration has the path
 }
+
+// The kinds of paths.
+const (
+	PathImport    = "import"
+	PathMapping   = "mapping"
+	PathStream    = "stream"
+	PathMirror    = "mirror"
+	PathSource    = "source"
+	PathRepublish = "republish"
+)
 
 // Mark is something that happened at one moment, and may explain a change of the flows.
 type Mark struct {

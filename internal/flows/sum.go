@@ -64,7 +64,13 @@ func (s *Sum) Add(other *Report) {
 
 // AddFlow adds one flow.
 func (s *Sum) AddFlow(other *Flow) {
-	f := s.ensureFlow(other.Key)
+	f := s.ensureFlow(other.Key, other.HasFailures())
+	if f.Key == other.Key {
+		f.Pattern.Merge(other.Pattern)
+	}
+	for _, x := range other.Interest {
+		f.Interest, _ = AddInterest(f.Interest, x)
+	}
 	f.Domain = cmp.Or(f.Domain, other.Domain)
 	f.AccountName = cmp.Or(f.AccountName, other.AccountName)
 	f.Counts.Add(other.Counts)
@@ -78,13 +84,24 @@ func (s *Sum) AddFlow(other *Flow) {
 	}
 }
 
-func (s *Sum) ensureFlow(key Key) *Flow {
+// HasFailures reports whether there are drops or errors. Such flows get more room; see WithReserve.
+func (c *Counts) HasFailures() bool { return c.Dropped+c.Errors > 0 }
+
+// WithReserve returns a limit on flows, raised for one that has failures. Healthy traffic thus cannot displace it.
+func WithReserve(limit int, hasFailures bool) int {
+	if hasFailures {
+		return limit + limit/5
+	}
+	return limit
+}
+
+func (s *Sum) ensureFlow(key Key, hasFailures bool) *Flow {
 	if f := s.flows[key]; f != nil {
 		return f
 	}
-	if rest := key.RestOfAccount(); len(s.flows) >= MaxFlows && key != rest {
+	if rest := key.RestOfAccount(); len(s.flows) >= WithReserve(MaxFlows, hasFailures) && key != rest {
 		s.report.Shortened = true
-		return s.ensureFlow(rest)
+		return s.ensureFlow(rest, false)
 	}
 	if s.flows == nil {
 		s.flows = make(map[Key]*Flow)
@@ -213,7 +230,7 @@ func (r *Report) Shorten() bool {
 	if hadMany {
 		return true
 	}
-	longest := max(len(r.Paths), len(r.Marks), len(r.Total))
+	longest := max(len(r.Paths), len(r.Marks), len(r.Total), len(r.Lines))
 	if len(r.Flows) > longest && r.foldSmallestFlows() {
 		return true
 	}
@@ -224,6 +241,9 @@ func (r *Report) Shorten() bool {
 		r.Marks = selectMarks(r.Marks, longest*3/4)
 	case len(r.Paths):
 		r.Paths = r.Paths[:longest*3/4]
+	case len(r.Lines):
+		slices.SortStableFunc(r.Lines, func(a, b Line) int { return cmp.Compare(b.Messages, a.Messages) })
+		r.Lines = r.Lines[:longest*3/4]
 	default:
 		r.Total = nil
 	}
@@ -252,30 +272,4 @@ func (r *Report) foldSmallestFlows() bool {
 	}
 	r.Flows = sum.Report().Flows
 	return len(named) > 0
-}
-
-// MoveMessage moves one message of average size to other, with the shortest of the times waited, if c has one.
-func (c *Counts) MoveMessage(other *Counts) {
-	if c.Messages == 0 {
-		return
-	}
-	size := c.Bytes / c.Messages
-	c.Messages, other.Messages = c.Messages-1, other.Messages+1
-	c.Bytes, other.Bytes = c.Bytes-size, other.Bytes+size
-	if i := slices.IndexFunc(c.Waited.Counts, func(n uint64) bool { return n > 0 }); i >= 0 {
-		c.Waited.Counts[i]--
-		*other.Waited.bucket(c.Waited.First + i)++
-	}
-}
-
-// MoveAnswer moves the time of one answer to other, and its error, as far as c has them.
-func (c *Counts) MoveAnswer(other *Counts, took time.Duration, isError bool) {
-	if n := c.Took.bucket(bucketOf(took)); *n > 0 {
-		*n--
-		other.Took.Observe(took, 1)
-	}
-	if isError && c.Errors > 0 {
-		c.Errors--
-		other.Errors++
-	}
 }

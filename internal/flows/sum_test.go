@@ -68,6 +68,10 @@ func newFullReport() *Report {
 	sum.AddFlow(newInstanceFlow("one", 1, time.Second))
 	sum.AddFlow(newInstanceFlow("two", 2, time.Second))
 	sum.AddFlow(newInstanceFlow("two", 3, time.Hour))
+	sum.AddFlow(&Flow{
+		Key: Key{Account: "A", Role: Send, Subject: "a.b"}, Counts: Counts{BacklogGrowth: -3}, Pattern: Pattern{"a.>", true, true},
+		Interest: []Interest{NewInterest("B", "a.*", "q"), {Stream: "S", Messages: 2}},
+	})
 	points := []Point{{noon, Step, Counts{Messages: 1, Sampled: true}}}
 	sum.Add(&Report{
 		Since: noon, Until: noon.Add(Step), Total: points, Servers: []string{"S"}, Unanswered: []string{"S", "U"}, NotCounted: []string{"N"},
@@ -84,10 +88,14 @@ func TestEncodingKeepsAll(t *testing.T) {
 	if got, err := Decode(data); err != nil || !reflect.DeepEqual(got, want) || len(got.Unanswered) != 1 {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
+	numAccepted := 0
 	for n := range len(data) {
 		if _, err := Decode(data[:n]); err == nil {
-			t.Errorf("%d of %d bytes were accepted", n, len(data))
+			numAccepted++
 		}
+	}
+	if numAccepted != 1 { // where a report of 0.7.0 ends
+		t.Errorf("%d parts of the report were accepted", numAccepted)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/internal/testkit/harness"
@@ -21,6 +22,39 @@ func TestDefaultDomain(t *testing.T) {
 			info := eventually(t, "account info", func() (*jetstream.AccountInfo, error) { return js.AccountInfo(t.Context()) })
 			if info.Domain != want {
 				t.Errorf("domain %q has responded, want %q", info.Domain, want)
+			}
+		}
+	})
+}
+
+// A client that names no domain writes to the buckets of the default one. The account's own mappings and the client's
+// deny rules still apply. [J-122]
+func TestDefaultDomainTakesWritesToBuckets(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		hub := node(t, "HUB", fmt.Sprintf(`jetstream { store_dir: %q, domain: hub }, leafnodes { listen: "127.0.0.1:-1" }`, t.TempDir()))
+		leaf := harness.StartEmbedded(t, fmt.Sprintf(`
+			accounts { APP {
+				users: [{user: app, password: pw, permissions: {publish: {deny: "$KV.prices.secret"}}}]
+				mappings: {"$KV.prices.old": "$JS.hub.API.$KV.prices.new"}
+			} }
+			default_js_domain { APP: hub }
+			leafnodes { remotes: [{url: %q, account: APP}] }`, leafURL(t, hub)))
+		nc := harness.Connect(t, leaf, nats.UserInfo("app", "pw"), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+		js, err := jetstream.New(nc)
+		if err != nil {
+			t.Fatal(err)
+		}
+		kv := eventually(t, "the bucket", func() (jetstream.KeyValue, error) {
+			return js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "prices"})
+		})
+		for key, isAllowed := range map[string]bool{"tea": true, "old": true, "secret": false} {
+			if _, err := kv.PutString(t.Context(), key, "1"); (err == nil) != isAllowed {
+				t.Errorf("put %s: %v", key, err)
+			}
+		}
+		for key, exists := range map[string]bool{"tea": true, "new": true, "old": false, "secret": false} {
+			if _, err := kv.Get(t.Context(), key); (err == nil) != exists {
+				t.Errorf("get %s: %v", key, err)
 			}
 		}
 	})

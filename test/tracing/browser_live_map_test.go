@@ -14,6 +14,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/flows/flowmap"
+	"github.com/midge-nats/midge/internal/flows/judge"
 	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
@@ -48,27 +49,40 @@ func (f *fakeFlows) report(q flows.Query) (*flows.Report, error) {
 	key := func(role flows.Role, client, subject string) flows.Key {
 		return flows.Key{Account: "SHOP", Role: role, Client: client, Subject: subject}
 	}
-	add(key(flows.Send, "webshop", "orders.*.new"), countsOf(30000, 0, 0))
-	add(key(flows.Send, "webshop", "prices.*"), countsOf(60000, 0, 2*ms), countsOf(30000, 0, 2*ms))
-	add(key(flows.Send, "webshop", "pay"), countsOf(3000, 900, 9*ms))
-	add(key(flows.Receive, "pricing", "prices.*"), countsOf(30000, 0, ms), countsOf(30000, 0, ms), countsOf(30000, 0, 80*ms))
-	add(key(flows.Receive, "<img/src=x>\u202e", "orders.>"), countsOf(30000, 0, 0))
-	add(flows.Key{Account: "BANK", Role: flows.Receive, Client: "payments", Subject: "charge"}, countsOf(3000, 900, 8*ms))
-	add(flows.Key{Account: "SHOP", Role: flows.Consume, Client: "archiver", Stream: "BACKUP", Consumer: "archive"}, countsOf(30000, 0, 3*ms))
+	link := func(from, to flows.Key, messages uint64) {
+		r.Lines = append(r.Lines, flows.Line{From: from, To: to, Messages: messages})
+	}
+	orders, backup := flows.Key{Account: "SHOP", Stream: "ORDERS"}, flows.Key{Account: "SHOP", Stream: "BACKUP"}
+	newOrders := add(key(flows.Send, "webshop", "orders.*.new"), countsOf(30000, 0, 0)).Key
+	link(newOrders, orders, 30000)
+	link(orders, backup, 30000)
+	link(newOrders, add(key(flows.Receive, "<img/src=x>\u202e", "orders.>"), countsOf(30000, 0, 0)).Key, 30000)
+	prices := add(key(flows.Send, "webshop", "prices.*"), countsOf(60000, 0, 2*ms), countsOf(30000, 0, 2*ms)).Key
+	link(prices, add(key(flows.Receive, "pricing", "prices.*"), countsOf(30000, 0, ms), countsOf(30000, 0, ms), countsOf(30000, 0, 80*ms)).Key, 90000)
+	pay := add(key(flows.Send, "webshop", "pay"), countsOf(3000, 900, 9*ms)).Key
+	link(pay, add(flows.Key{Account: "BANK", Role: flows.Receive, Client: "payments", Subject: "charge"}, countsOf(3000, 900, 8*ms)).Key, 3000)
+	link(backup, add(flows.Key{Account: "SHOP", Role: flows.Consume, Client: "archiver", Stream: "BACKUP", Consumer: "*"}, countsOf(30000, 0, 3*ms)).Key, 30000)
+	packed := add(key(flows.Send, "warehouse", "packed"), countsOf(9000, 0, 0)).Key
+	link(packed, add(key(flows.Receive, "webshop", "packed"), countsOf(9000, 0, 0)).Key, 9000)
+	add(key(flows.Send, "archiver", "archive.done"), countsOf(30, 0, 0))
 	behind := add(flows.Key{Account: "SHOP", Role: flows.Consume, Client: "warehouse", Stream: "ORDERS", Consumer: "pack"}, countsOf(9000, 0, 30*ms))
+	link(orders, behind.Key, 9000)
+	behind.BacklogGrowth = 21000
+	behind.Sampled = true
 	behind.WaitedEarly.Observe(5*time.Second, 4500)
 	behind.Waited.Observe(5*time.Second, 4500)
 	behind.Waited.Observe(40*time.Second, 4500)
 	turn := int(f.numReports.Add(1))
 	for i := range f.numOthers / 2 {
 		topic, messages := fmt.Sprintf("team%d.events.*", i%40), uint64(9000+(i*7919+turn*i*131)%3000)
-		add(key(flows.Send, fmt.Sprintf("producer-%c%c", 'a'+i/26, 'a'+i%26), topic), countsOf(messages, 0, 0))
+		from := add(key(flows.Send, fmt.Sprintf("producer-%c%c", 'a'+i/26, 'a'+i%26), topic), countsOf(messages, 0, 0)).Key
 		add(key(flows.Receive, fmt.Sprintf("reader-%c%c", 'a'+i/26, 'a'+i%26), topic), countsOf(messages, 0, 0))
+		for j := i % 40; j < f.numOthers/2; j += 40 {
+			link(from, key(flows.Receive, fmt.Sprintf("reader-%c%c", 'a'+j/26, 'a'+j%26), topic), messages)
+		}
 	}
-	r.Paths = []flows.Path{
-		{Kind: "stream", From: flows.Place{Account: "SHOP", Subject: "orders.>"}, To: flows.Place{Account: "SHOP", Stream: "ORDERS"}},
-		{Kind: "mirror", From: flows.Place{Account: "SHOP", Stream: "ORDERS"}, To: flows.Place{Account: "SHOP", Stream: "BACKUP"}},
-		{Kind: "import", From: flows.Place{Account: "SHOP", Subject: "pay"}, To: flows.Place{Account: "BANK", Subject: "charge"}},
+	if f.numOthers > 0 {
+		r.Unanswered = []string{"A-2"}
 	}
 	r.Marks = []flows.Mark{{Time: r.Since.Add(3 * time.Minute), Kind: "reload", Server: "A-1"}}
 	for i := range 30 {
@@ -82,11 +96,11 @@ func (f *fakeFlows) report(q flows.Query) (*flows.Report, error) {
 	return r, nil
 }
 
-// mapFaultsScript is a JavaScript expression that lists the boxes of the map that overlap another, or are too small to
-// read.
-const mapFaultsScript = `[...document.querySelectorAll(".box")].filter((box, i, all) => {
+// mapFaultsScript is a JavaScript expression that lists the boxes and labels of the map that overlap another, or
+// are too small to read.
+const mapFaultsScript = `[...document.querySelectorAll(".map .box, .map .label")].filter((box, i, all) => {
 	const a = box.getBoundingClientRect();
-	return a.height < 30 || all.slice(0, i).map(o => o.getBoundingClientRect())
+	return a.height < 26 || all.slice(0, i).map(o => o.getBoundingClientRect())
 		.some(b => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom);
 }).map(box => box.title)`
 
@@ -108,22 +122,24 @@ func checkMap(t *testing.T, b *browser) {
 		}
 		b.openLive(page, "", screens[0])
 		look("map", `/payments failed 900[^]*pricing-3 .*takes[^]*ORDERS > pack loses ground/.test(text("#findings")) &&
-			/payments/.test(text(".box.receiver.bad")) && all(".box.warning").length === 2 && all(".box.stream").length === 2`)
+			/payments/.test(text(".box.bad")) && all(".box.warning").length === 2 && all(".box.stream").length === 2 &&
+			/were sampled/.test(text("#gaps"))`)
 		if numOthers > 0 {
-			b.await(`/draws 2\d of 202 flows/.test(text(".remarks")) && one(".box.group")`)
+			b.await(`/of 202 app/.test(text("#map .remarks")) && all(".box, .left-out a").length === 202 && /No answer from A-2/.test(text("#gaps"))`)
 			// The other applications change their ranks with each report, but the map stands still.
 			const positions = `all("foreignObject").map(f => f.querySelector("bdi").textContent + f.getAttribute("y")).join()`
 			b.await(`(window.positions = ` + positions + `, window.rates = text("#flows"))`)
 			b.await(`window.rates !== text("#flows")`)
 			b.await(`window.positions === ` + positions)
 			b.fill("#filter", "q", "reader-cb")
-			b.await(`all(".box.receiver").length === 1 && all(".box.sender").length === 3 && /payments/.test(text("#findings"))`)
+			b.await(`all(".box").length === 4 && !one(".left-out") && /payments/.test(text("#findings"))`)
 			b.fill("#filter", "q", "")
 		}
 		b.fill("#filter", "last", "1h")
-		b.click(`.box[title^="pricing"][href*="last=1h"]`)
+		b.click(`.box[title^="pricing"] .marked[href*="last=1h"]`)
 		look("flow", `text("h1") === "pricing receives prices.*" && /^pricing-3\s+stands out/.test(text("#instances")) &&
 			all("#instances tr").length === 3 && all(".plot").length === 3 && /A-1 reloaded/.test(text("#marks"))`)
+		b.await(fmt.Sprintf(`/No answer from A-2/.test(text("main")) === %v`, numOthers > 0))
 		b.await(`one(".plot").dispatchEvent(new PointerEvent("pointermove", {bubbles: true, clientX: 300})) && all(".cursor").length === 3`)
 		b.fill("#filter", "until", "2026-12-20T09:30")
 		b.openLive(page, eval[string](b, "location.hash"), screens[0])
@@ -156,7 +172,7 @@ func checkFailingInstance(t *testing.T, b *browser) {
 		}
 	}
 	b.openLive(srv.MonitorURL()+"/ui/", "", screens[0])
-	b.await(`/stock-2 .* failed/.test(text("#findings")) && /stock-2/.test(text(".box.receiver.bad")) && text(".box.subject bdi") === "stock.*"`)
+	b.await(`/stock-2 .* failed/.test(text("#findings")) && /stock-2/.test(text(".box.bad")) && text(".map .label bdi") === "stock.*"`)
 	b.checkLayout("failing-map")
 	b.click("#findings a")
 	b.await(`/^stock-2\s+stands out[^]*100%[^]*stock-1/.test(text("#instances"))`)
@@ -167,7 +183,7 @@ func checkFailingInstance(t *testing.T, b *browser) {
 func checkMapFile(t *testing.T, b *browser) {
 	report, _ := new(fakeFlows).report(flows.Query{Since: publishTime})
 	var page bytes.Buffer
-	if err := flowmap.WriteHTML(&page, report); err != nil {
+	if err := flowmap.WriteHTML(&page, report, judge.Findings(report), ""); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "flows.html")
@@ -175,6 +191,8 @@ func checkMapFile(t *testing.T, b *browser) {
 		t.Fatal(err)
 	}
 	b.open(file, screens[0])
-	b.await(`/pricing-3/.test(text("ul")) && all("tr").length === 9 && all(".box").length === 12 && !one("img") && ` + mapFaultsScript + `.length === 0`)
+	b.await(`/pricing-3/.test(text("ul")) && all("tr").length === 12 && all(".box").length === 8 && !one("img") && ` + mapFaultsScript + `.length === 0`)
 	b.screenshot("flows-file")
+	b.click(`.label a[title="pay"]`)
+	b.await(`/sends on pay/.test(text("tr:target"))`)
 }

@@ -81,7 +81,7 @@ func checkDemo(t *testing.T, b *browser) {
 		{name: "map", click: `nav [href$="overview"]`, shows: `["webshop", "orders.new", "PAYMENTS"].every(s => one(".map")?.textContent.includes(s)) &&
 			/order.new/.test(text("#findings")) && ` + charted},
 		{
-			name: "flow", click: `.edge[href*="role=send"][href*="subject=orders.new"]`,
+			name: "flow", click: `.label [href*="role=send"][href*="subject=orders.new"]`,
 			shows: `/sends on orders.new/.test(text("h1")) && one("#instances") && ` + charted,
 		},
 		{name: "servers", click: `nav [href$="servers"]`, shows: `all(".wide .card").length === 7 && all("#servers tr").length === 6 &&

@@ -38,7 +38,7 @@ func TestReadmePictures(t *testing.T) {
 	b.open(file, readmeScreen)
 	b.saveSmallScreenshot(filepath.Join(dir, "trace-page.png"))
 	b.openLive(startDemo(t, ""), "", mapScreen)
-	b.fill("#filter", "last", "1m", "q", "webshop")
+	b.fill("#filter", "last", "1m")
 	b.awaitChartPoints(3)
 	b.await(`/mailer-2/.test(text("#findings"))`)
 	s := mapScreen
@@ -75,7 +75,7 @@ func (b *browser) saveSmallScreenshot(file string) {
 	}
 }
 
-// reduceColours converts an image to a palette of its most frequent colours, and the red of the legend.
+// reduceColours converts an image to a palette of its most frequent colours, and the red of a finding.
 func reduceColours(full image.Image) *image.Paletted {
 	area, count := full.Bounds(), make(map[color.Color]int)
 	for y := area.Min.Y; y < area.Max.Y; y++ {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
@@ -66,6 +67,9 @@ func TestFailingServiceNeedsAttention(t *testing.T) {
 		{"calm", "", 0, "No messages were counted."},
 		{"shop", "--since 2h --until 1h", 0, "No messages were counted."},
 		{"shop", "--compare 1d", 1, "appeared"},
+		{"shop", "nobody", 1, "No flow matches nobody."},
+		{"shop", "pricing", 1, `"web\x1b[2J"`},
+		{"shop", "one two", 2, "at most 1"},
 		{"own", "", 3, "hide flows"},
 		{"till", "", 2, "$JS.API.FLOWS.GET"},
 		{"shop", "--since 1h --until 2h", 2, "--since is not before the end"},
@@ -88,16 +92,32 @@ func TestStatusIsUnknownIfNoServerCounts(t *testing.T) {
 	}
 }
 
+func TestStatusIsUnknownIfSomeClientsAreNotSeen(t *testing.T) {
+	t.Parallel()
+	servers := harness.Cluster{}.Start(t, harness.Start, 2, func(i int) string {
+		return fmt.Sprintf("server_name: S%d\ntrace { flows: %v }\n%s", i, i == 0, flowsCommandAccounts)
+	})
+	expectServers(t, harness.Connect(t, servers[0], nats.UserInfo("shop", "shop")), "[S0] [] [S1]")
+	out, status := runFlows(t, servers[0], "shop")
+	if status != 3 || !strings.Contains(out, "The clients of S1 are not counted") {
+		t.Errorf("status %d\n%s", status, out)
+	}
+}
+
 func TestJSONHasFiguresAndFindings(t *testing.T) {
 	t.Parallel()
 	out, _ := runFlows(t, startFailingShop(t), "shop", "--json", "--compare", "1h")
 	var got struct {
 		Flows      []map[string]any
+		Lines      []flows.Line
 		Findings   []struct{ Kind string }
 		Comparison struct{ Changes []struct{ What string } }
 	}
 	if err := json.Unmarshal([]byte(out), &got); err != nil || len(got.Flows) != 2 || len(got.Findings) != 1 || len(got.Comparison.Changes) != 2 {
 		t.Fatalf("%v in\n%s", err, out)
+	}
+	if len(got.Lines) != 1 || got.Lines[0].To.Client != "pricing" || got.Lines[0].Messages != 20 {
+		t.Errorf("the lines are %+v", got.Lines)
 	}
 	worst := got.Flows[0]
 	for key, want := range map[string]any{"account": "SHOP", "role": "receive", "client": "pricing", "subject": "price.*", "messages": 20.0, "errors": 20.0} {

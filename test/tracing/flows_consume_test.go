@@ -2,6 +2,7 @@ package tracing_test
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -103,5 +104,66 @@ func TestMembersOfPushQueueGroupAreNamed(t *testing.T) {
 			testutil.Must(s.CreatePushConsumer(t.Context(), jetstream.ConsumerConfig{Durable: name, DeliverSubject: "push." + name, DeliverGroup: "group"}))
 		}
 		expectFlows(t, admin, flows.Consume, "A worker-0 C0 6; A worker-1 C1 6; A worker-2 C2 6")
+	})
+}
+
+func TestWorkerInAnotherAccountCountsThere(t *testing.T) {
+	const accounts = `
+accounts {
+  A {
+    jetstream: enabled, users: [{user: a, password: a}]
+    exports: [{service: "$JS.API.CONSUMER.>", response_type: stream}, {service: "$JS.ACK.>"}]
+  }
+  B {
+    users: [{user: b, password: b}]
+    imports: [{service: {account: A, subject: "$JS.API.CONSUMER.>"}, to: "a.CONSUMER.>"}, {service: {account: A, subject: "$JS.ACK.>"}}]
+  }
+  SYS { users: [{user: sys, password: sys}] }
+}
+system_account: SYS
+`
+	harness.Simulate(t, func(t *testing.T) {
+		c := harness.StartJetStreamCluster(t, harness.JetStreamOptions{Config: accounts})
+		admin := connectWithName(t, c.Servers[0], "a", "admin")
+		testutil.Must(createStream(t, admin, 3).CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C"}))
+		for _, srv := range c.Servers {
+			js := testutil.Must(jetstream.NewWithAPIPrefix(connectWithName(t, srv, "b", "partner"), "a"))
+			if err := testutil.Must(testutil.Must(js.Consumer(t.Context(), "S", "C")).Next()).Term(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Second)
+		for user, want := range map[string]string{"a": "A (other accounts) C 3", "b": "B partner C 3", "sys": "B partner C 3"} {
+			for _, f := range expectFlows(t, connectWithName(t, c.Servers[0], user, ""), flows.Consume, want).Flows {
+				if f.Role == flows.Consume && f.Errors != 3 {
+					t.Errorf("%s sees %+v", user, f)
+				}
+			}
+		}
+	})
+}
+
+func TestMessagesRemovedUnreadAreDropped(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		c := harness.StartJetStreamCluster(t, harness.JetStreamOptions{Config: flowsAccounts})
+		nc := connectWithName(t, c.Servers[0], "a", "app")
+		s := addStream(t, nc, jetstream.StreamConfig{Name: "S", Subjects: []string{"s.*"}, Replicas: 3, MaxMsgs: 10})
+		for name, filter := range map[string]string{"all": "", "odd": "s.odd", "none": "s.none"} {
+			testutil.Must(s.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: name, FilterSubject: filter}))
+		}
+		for range 25 {
+			send(t, nc, "s.even", 1)
+			send(t, nc, "s.odd", 1)
+		}
+		time.Sleep(time.Minute)
+		got := make(map[string]uint64)
+		for _, f := range askFlows(t, nc, flows.Query{}).Flows {
+			if f.Role == flows.Consume {
+				got[f.Consumer] += f.Dropped
+			}
+		}
+		if want := map[string]uint64{"all": 40, "odd": 20}; !maps.Equal(got, want) {
+			t.Errorf("the consumers have dropped %v, want %v", got, want)
+		}
 	})
 }

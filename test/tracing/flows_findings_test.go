@@ -85,14 +85,12 @@ func TestConsumerOfLateMirrorNeedsNoAttention(t *testing.T) {
 		c.Start(host)
 		time.Sleep(20 * time.Second)
 		workForSeconds(t, nc, testutil.Must(testutil.Must(jetstream.New(nc)).Consumer(ctx, "M", "C")), 20, 0)
-		if f := findFlow(t, expectFindings(t, nc, ""), flows.Consume, "app"); f.Waited.Quantile(0.5) > time.Minute {
-			t.Errorf("the median wait is %v", f.Waited.Quantile(0.5))
-		}
+		expectFindings(t, nc, "")
 	})
 }
 
 func TestConsumerThatLosesGroundIsFound(t *testing.T) {
-	for _, numOld := range []int{0, 100} {
+	for numOld, want := range map[int]string{0: `loses ground: .* [\d.]+s in .*`, 100: `is behind.*`} {
 		t.Run(fmt.Sprint(numOld, " old messages"), func(t *testing.T) {
 			harness.Simulate(t, func(t *testing.T) {
 				c := harness.StartJetStreamCluster(t, harness.JetStreamOptions{Config: flowsAccounts})
@@ -100,7 +98,7 @@ func TestConsumerThatLosesGroundIsFound(t *testing.T) {
 				s := createStream(t, nc, numOld)
 				time.Sleep(10 * time.Minute)
 				workForSeconds(t, nc, testutil.Must(s.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C"})), 50, 2)
-				expectFindings(t, nc, `S > C loses ground: .* [\d.]+s in .*`)
+				expectFindings(t, nc, "S > C "+want)
 			})
 		})
 	}

@@ -2,9 +2,7 @@ package tracing_test
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -26,6 +24,7 @@ func TestPeriodSelectsSteps(t *testing.T) {
 		config := storeConfig(t.TempDir()) + onDisk
 		srv := harness.StartEmbedded(t, config)
 		nc, start := connectWithName(t, srv, "", "shop"), time.Now().Truncate(flows.Step)
+		harness.QueueSubscribe(t, nc, "news", "readers")
 		time.Sleep(time.Second) // away from the ends of the steps
 		for i := range 3 {
 			send(t, nc, "news", 1<<i)
@@ -47,48 +46,12 @@ func TestFinishedStepsOutlastKill(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	srv := harness.StartBinary(t, storeConfig(dir))
-	send(t, connectWithName(t, srv, "", "shop"), "news", 1)
-	harness.WaitUpTo(t, time.Minute, "the step is saved", func() bool {
-		text, _ := os.ReadFile(stepsFile(dir))
-		return strings.Contains(string(text), "news")
-	})
+	nc := connectWithName(t, srv, "", "shop")
+	harness.QueueSubscribe(t, nc, "news", "readers")
+	send(t, nc, "news", 1)
+	harness.WaitUpTo(t, time.Minute, "the step is saved", func() bool { return isSaved(dir, "news") })
 	harness.Kill(t, srv)
 	expectFlows(t, harness.Connect(t, harness.StartBinary(t, storeConfig(dir))), flows.Send, "$G shop news 1")
-}
-
-// [J-76]
-func TestSubjectsOfMemoryStreamsAreNotSaved(t *testing.T) {
-	harness.Simulate(t, func(t *testing.T) {
-		dir := t.TempDir()
-		srv := harness.StartEmbedded(t, storeConfig(dir)+onDisk)
-		admin, shop := connectWithName(t, srv, "", "admin"), connectWithName(t, srv, "", "shop")
-		for _, call := range [][2]string{
-			{"CREATE.M", `{"name":"M","storage":"memory","subjects":["carts.*"]}`},
-			{"UPDATE.M", `{"name":"M","storage":"memory","subjects":["carts.*","logins.*"]}`},
-		} {
-			if _, err := admin.Request("$JS.API.STREAM."+call[0], []byte(call[1]), time.Second); err != nil {
-				t.Fatal(err)
-			}
-		}
-		for _, subject := range []string{"carts.alice", "logins.alice", "news"} {
-			send(t, shop, subject, 1)
-		}
-		if got := describe(askFlows(t, admin, flows.Query{}), flows.Send); !strings.Contains(got, "shop carts.alice 1") {
-			t.Errorf("before the stop, the flows are %q", got)
-		}
-		if _, err := admin.Request("$JS.API.STREAM.DELETE.M", nil, time.Second); err != nil {
-			t.Fatal(err)
-		}
-		srv.Stop(t)
-		if saved, err := os.ReadFile(stepsFile(dir)); err != nil || strings.Contains(string(saved), "alice") {
-			t.Errorf("the file has %q, error %v", saved, err)
-		}
-		nc := harness.Connect(t, harness.StartEmbedded(t, storeConfig(dir)+onDisk))
-		got := describe(askFlows(t, nc, flows.Query{}), flows.Send)
-		if !strings.Contains(got, "shop (all other) 2") || !strings.Contains(got, "shop news 1") {
-			t.Errorf("after the restart, the flows are %q", got)
-		}
-	})
 }
 
 func TestNextTenantSeesNoEarlierFlows(t *testing.T) {

@@ -12,7 +12,9 @@ func TestServerThatIsAwayIsNamed(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		c := harness.StartJetStreamCluster(t, harness.JetStreamOptions{Config: flowsAccounts + onDisk})
 		for _, srv := range c.Servers {
-			send(t, connectWithName(t, srv, "a", "shop"), "news", 2)
+			shop := connectWithName(t, srv, "a", "shop")
+			harness.QueueSubscribe(t, shop, "news", "readers")
+			send(t, shop, "news", 2)
 		}
 		nc := connectWithName(t, c.Servers[0], "a", "")
 		if r := expectFlows(t, nc, flows.Send, "A shop news 6"); len(r.Flows[0].Instances) != 3 {
@@ -31,14 +33,19 @@ func TestServerThatIsAwayIsNamed(t *testing.T) {
 	})
 }
 
+func startGateways(t *testing.T) (e, w harness.Server) {
+	t.Helper()
+	east, west := harness.FreeAddr(t), harness.FreeAddr(t)
+	start := func(name, listen string) harness.Server {
+		const gateway = `gateway { name: %s, listen: %q, gateways: [{name: E, url: "nats://%s"}, {name: W, url: "nats://%s"}] }`
+		return harness.StartEmbedded(t, "server_name: "+name+flowsAccounts+fmt.Sprintf(gateway, name, listen, east, west))
+	}
+	return start("E", east), start("W", west)
+}
+
 func TestFlowsCrossGateways(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
-		east, west := harness.FreeAddr(t), harness.FreeAddr(t)
-		start := func(name, listen string) harness.Server {
-			const gateway = `gateway { name: %s, listen: %q, gateways: [{name: E, url: "nats://%s"}, {name: W, url: "nats://%s"}] }`
-			return harness.StartEmbedded(t, "server_name: "+name+flowsAccounts+fmt.Sprintf(gateway, name, listen, east, west))
-		}
-		e, w := start("E", east), start("W", west)
+		e, w := startGateways(t)
 		send(t, connectWithName(t, w, "a", "shop"), "news", 2)
 		send(t, connectWithName(t, w, "b", "pricing"), "rates", 1)
 		expectFlows(t, connectWithName(t, e, "a", ""), flows.Send, "A shop news 2")

@@ -206,7 +206,6 @@ func TestPushConsumerFollowsItsSubscriber(t *testing.T) {
 	})
 }
 
-// The leader learns who has got only some of the deliveries to other servers. That has to be enough.
 func TestBadMemberOfPushQueueGroupIsNamed(t *testing.T) {
 	for want, handleBadly := range map[string]func(m *nats.Msg){
 		`takes .* on S > C; the others, .*`:                 func(m *nats.Msg) { time.AfterFunc(300*time.Millisecond, func() { m.Ack() }) },

@@ -145,7 +145,7 @@ func (m *Manager) compileAccount(id, token string, c *jwt.AccountClaims) (a *acc
 		return err != nil
 	})
 	if m.Mappings != nil {
-		list = append(m.Mappings(id, c.Limits.IsJSEnabled()), list...)
+		list = m.Mappings(id, c.Limits.IsJSEnabled(), list)
 	}
 	if c.Limits.Data > 0 {
 		problems = append(problems, errDataLimit)

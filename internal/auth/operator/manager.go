@@ -29,9 +29,8 @@ type Config struct {
 	// ApplyJetStreamLimits, if not nil, is called with an account's JetStream limits whenever the account's claims are
 	// applied. The limits are nil if JetStream is not enabled for the account.
 	ApplyJetStreamLimits func(acc *core.Account, limits *jwt.OperatorLimits)
-	// Mappings, if not nil, returns additional subject mappings for an account. They are placed before the mappings
-	// from the account's claims.
-	Mappings func(id string, hasJetStream bool) []subject.Mapping
+	// Mappings, if not nil, adds the server's subject mappings for an account to those from its claims.
+	Mappings func(id string, hasJetStream bool, own []subject.Mapping) []subject.Mapping
 	// Cluster returns the name of this server's cluster, which selects the cluster-specific destinations of subject
 	// mappings.
 	Cluster func() string

@@ -1,155 +1,96 @@
 package flowmap
 
+// This file chooses what to draw of a graph that is too large to read.
+
 import (
 	"cmp"
-	"fmt"
-	"hash/crc32"
 	"slices"
 	"strings"
 
 	"github.com/midge-nats/midge/internal/flows"
-	"github.com/midge-nats/midge/internal/flows/judge"
 )
 
-// The limits of a map. If there are too many flows to draw them all, fewer are drawn, because groups need room too.
 const (
-	maxDrawn    = 48
-	maxChosen   = 28
-	maxPerPlace = 3 // of the healthy flows that are chosen on one side of a subject or stream
-	maxRows     = 200
+	maxNodes = 40
+	maxEdges = 50
+	// maxChosen is the limit for a graph that cannot be drawn whole. More small lines would hide the large ones.
+	maxChosen = 30
+	// fairShare is how many edges a node gets before the others have had their turn. Otherwise one logger, or one
+	// service that everybody calls, would fill the map.
+	fairShare = 6
 )
 
-// entry is a flow that may get onto the map.
-type entry struct {
-	*flows.Flow
-	row     Row
-	id      string // short; a collision only keeps another flow on the map
-	rank    int    // the higher, the sooner it is drawn
-	isDrawn bool
-}
-
-// The parts of a rank, above the severity of the tone.
+// The parts of a candidate's rank.
 const (
-	rankKept = 4 << iota
+	rankKept = 1 << iota
 	rankTroubled
-	rankMatch
 )
 
-// side is the flows that have one role at one place.
-type side struct {
-	role  flows.Role
-	place flows.Place
+// candidate is an edge, or a node by itself, which is then both ends of an edge without lines.
+type candidate struct {
+	*edge
+	id   string // a collision only keeps another edge on the map
+	rank int
 }
 
-func (e *entry) side() side { return side{e.Role, judge.PlaceOf(e.Key)} }
-
-// candidates returns the flows that pass the options, the most important first, and the number of flows of calls that
-// it has left out.
-func (o *Options) candidates(r *flows.Report) (list []*entry, numCalls int) {
+// listCandidates returns those with findings first, then those of the previous map, and then the busiest.
+func (o *Options) listCandidates(g *graph) (list []candidate) {
 	kept := strings.Split(o.Kept, ".")
-	for i := range r.Flows {
-		f := &r.Flows[i]
-		if o.Account != "" && o.Account != o.accountName(f.Account) {
-			continue
+	add := func(e *edge, isTroubled bool) {
+		c := candidate{edge: e, id: idOf(e.from.key, e.to.key)}
+		if isTroubled {
+			c.rank += rankTroubled
 		}
-		if IsCall(f.Key) && !o.isTroubled(f.Key) && !strings.HasPrefix(o.Filter, "$") {
-			numCalls++
-			continue
+		if slices.Contains(kept, c.id) {
+			c.rank += rankKept
 		}
-		e := &entry{Flow: f, row: o.RowOf(f, r.Until.Sub(r.Since)), id: fmt.Sprintf("%x", crc32.ChecksumIEEE(fmt.Append(nil, f.Key)))}
-		e.rank = e.row.Tone.severity()
-		if slices.Contains(kept, e.id) {
-			e.rank += rankKept
-		}
-		if o.isTroubled(f.Key) {
-			e.rank += rankTroubled
-		}
-		list = append(list, e)
+		list = append(list, c)
 	}
-	sortByRank(list)
-	if o.Filter != "" {
-		list = filter(list, r.Paths, o.Filter)
-	}
-	return list, numCalls
-}
-
-// IsCall reports whether a flow is one of calls to the servers' own APIs, and so says nothing about who talks to whom.
-func IsCall(k flows.Key) bool {
-	return strings.HasPrefix(k.Subject, "$JS.") || strings.HasPrefix(k.Subject, "$SYS.")
-}
-
-func sortByRank(list []*entry) {
-	slices.SortStableFunc(list, func(a, b *entry) int { return cmp.Or(cmp.Compare(b.rank, a.rank), cmp.Compare(b.Messages, a.Messages)) })
-}
-
-// filter returns the flows with a name that is text, or else that contains it, followed by their partners.
-func filter(list []*entry, paths []flows.Path, text string) []*entry {
-	names := func(e *entry) []string { return []string{e.row.Client, e.Subject, e.Queue, e.Stream, e.Consumer} }
-	matches := func(e *entry) bool { return slices.Contains(names(e), text) }
-	if !slices.ContainsFunc(list, matches) {
-		part := strings.ToLower(text)
-		matches = func(e *entry) bool { return strings.Contains(strings.ToLower(strings.Join(names(e), " ")), part) }
-	}
-	var partners []func(*entry) bool
-	for _, e := range list {
-		if !matches(e) {
-			continue
+	for _, n := range g.nodes {
+		alone := &edge{from: n, to: n}
+		for _, f := range n.loose {
+			alone.messages += f.Messages
 		}
-		e.rank += rankMatch
-		if len(partners) < maxDrawn {
-			partners = append(partners, partnersOf(paths, e.Key))
+		if n.finding != nil || len(n.edges) == 0 {
+			add(alone, n.finding != nil)
 		}
 	}
-	list = slices.DeleteFunc(list, func(e *entry) bool {
-		return e.rank < rankMatch && !slices.ContainsFunc(partners, func(isPartner func(*entry) bool) bool { return isPartner(e) })
+	for _, e := range g.edges {
+		add(e, slices.ContainsFunc(e.lines, func(l flows.Line) bool { return o.toneOf(l.From, l.To) != "" }))
+	}
+	slices.SortStableFunc(list, func(a, b candidate) int {
+		return cmp.Or(cmp.Compare(b.rank, a.rank), cmp.Compare(b.messages, a.messages))
 	})
-	sortByRank(list)
 	return list
 }
 
-// choose marks the flows to draw, and returns them. Each brings its most important partner, so that no line of the map
-// ends in the middle.
-func choose(list []*entry, paths []flows.Path) (drawn []*entry) {
-	numBySide := make(map[side]int)
-	draw := func(e *entry) {
-		if !e.isDrawn {
-			e.isDrawn = true
-			numBySide[e.side()]++
-			drawn = append(drawn, e)
-		}
+// choose marks the nodes and edges to draw, and returns the value for Options.Kept. It goes on until nothing more
+// fits, so the next map has no room for what has merely become busier.
+func (o *Options) choose(g *graph) string {
+	var ids []string
+	numEdges := make(map[*node]int) // of each node that is drawn
+	list, limit := o.listCandidates(g), maxChosen
+	if len(g.nodes) <= maxNodes && len(g.edges) <= maxEdges {
+		limit = len(list)
 	}
-	for _, e := range list {
-		if len(list) <= maxDrawn {
-			draw(e)
-			continue
-		}
-		// An ordinary flow needs room for two, so that a full map is still full at the next refresh.
-		hasNoRoom := e.rank < rankKept && (numBySide[e.side()] >= maxPerPlace || len(drawn) >= maxChosen-1)
-		if e.isDrawn || hasNoRoom || len(drawn) == maxChosen {
-			continue
-		}
-		partner := slices.IndexFunc(list, partnersOf(paths, e.Key))
-		if partner >= 0 && !list[partner].isDrawn {
-			if len(drawn)+1 == maxChosen {
-				break
+	for _, share := range []int{fairShare, limit} {
+		for _, c := range list {
+			numNodes := len(numEdges)
+			for _, n := range slices.Compact([]*node{c.from, c.to}) {
+				if !n.isDrawn {
+					numNodes++
+				}
 			}
-			draw(list[partner])
+			hasHadShare := c.rank&rankKept == 0 && max(numEdges[c.from], numEdges[c.to]) >= share
+			if c.isDrawn || hasHadShare || numNodes > maxNodes || len(ids) == limit {
+				continue
+			}
+			c.isDrawn = true
+			c.from.isDrawn, c.to.isDrawn = true, true
+			numEdges[c.from]++
+			numEdges[c.to]++
+			ids = append(ids, c.id)
 		}
-		draw(e)
 	}
-	return drawn
-}
-
-// compareEntries orders flows by their names alone.
-func compareEntries(a, b *entry) int {
-	return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.row.Object, b.row.Object), cmp.Compare(b.Role, a.Role), cmp.Compare(a.Client, b.Client))
-}
-
-// partnersOf returns a function that reports whether a flow gets the messages of k, or sends those that k gets.
-func partnersOf(paths []flows.Path, k flows.Key) func(*entry) bool {
-	places := judge.PlacesAround(paths, k)
-	return func(e *entry) bool {
-		isOpposite := (e.Role == flows.Send) != (k.Role == flows.Send)
-		return isOpposite && slices.ContainsFunc(places, func(p flows.Place) bool { return judge.Meet(p, judge.PlaceOf(e.Key)) })
-	}
+	return strings.Join(ids, ".")
 }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -15,71 +15,30 @@ import (
 	"github.com/midge-nats/midge/internal/trace/show/tracepage"
 )
 
-// The thresholds of the colours, which the legend repeats. Work in a stream is expected to take longer than a request.
-const (
-	notableShare = 0.01
-	slowResponse = 250.0 // milliseconds
-	slowConsumer = 2000.0
-)
-
-// Tone says how well a flow goes. It is the name of a CSS class.
+// Tone is the colour of a finding, as the name of a CSS class. It is empty if there is none.
 type Tone string
 
 // The tones.
 const (
-	Good    Tone = "good"
-	Warning Tone = "warning" // slow, or dropped
-	Bad     Tone = "bad"     // errors
+	Warning Tone = "warning"
+	Bad     Tone = "bad"
 )
 
-func (t Tone) severity() int { return map[Tone]int{Warning: 1, Bad: 2}[t] }
-
-func worse(a, b Tone) Tone {
-	if b.severity() > a.severity() {
-		return b
-	}
-	return a
+func (t Tone) compare(other Tone) int {
+	order := []Tone{"", Warning, Bad}
+	return slices.Index(order, t) - slices.Index(order, other)
 }
 
-// Figures are those of package judge, with their tone.
-type Figures struct {
-	judge.Figures
-	Tone Tone `json:"tone"`
-}
+func worse(a, b Tone) Tone { return slices.MaxFunc([]Tone{a, b}, Tone.compare) }
 
-// FiguresOf returns the figures of what was counted during span.
-func FiguresOf(role flows.Role, c flows.Counts, span time.Duration) Figures {
-	f := Figures{judge.FiguresOf(c, max(span, time.Second)), Good}
-	slow := slowResponse
-	if role == flows.Consume {
-		slow = slowConsumer
-	}
+func toneOfFinding(f *judge.Finding) Tone {
 	switch {
-	case f.ErrorShare >= notableShare:
-		f.Tone = Bad
-	case f.DropShare >= notableShare || max(f.P99, f.WaitedP99) >= slow:
-		f.Tone = Warning
+	case f == nil:
+		return ""
+	case f.IsCritical():
+		return Bad
 	}
-	return f
-}
-
-// String returns the rate, and the one other figure that tells most.
-func (f Figures) String() string {
-	return strings.TrimSuffix(formatRate(f.Rate)+" · "+f.remark(), " · ")
-}
-
-func (f Figures) remark() string {
-	switch {
-	case f.ErrorShare >= notableShare:
-		return formatShare(f.ErrorShare) + " errors"
-	case f.DropShare >= notableShare:
-		return formatShare(f.DropShare) + " dropped"
-	case f.WaitedP99 >= slowConsumer && f.WaitedP99 > f.P99:
-		return "p99 wait " + formatTime(f.WaitedP99)
-	case f.P99 > 0:
-		return "p99 " + formatTime(f.P99)
-	}
-	return ""
+	return Warning
 }
 
 func formatRate(rate float64) string {
@@ -108,7 +67,8 @@ func formatTime(millis float64) string {
 
 // Row is one flow in a table.
 type Row struct {
-	Figures
+	judge.Figures
+	Tone    Tone   `json:"tone"`
 	Account string `json:"account"`
 	Client  string `json:"client"`
 	Does    string `json:"does"`   // such as "sends on"
@@ -116,26 +76,29 @@ type Row struct {
 	Address string `json:"address"`
 }
 
+var verbs = map[flows.Role]string{flows.Send: "sends on", flows.Receive: "receives", flows.Consume: "consumes"}
+
 // RowOf returns the row of a flow that was counted during span.
 func (o *Options) RowOf(f *flows.Flow, span time.Duration) Row {
-	row := Row{Figures: FiguresOf(f.Role, f.Counts, span), Account: o.accountName(f.Account), Client: clientName(f.Key), Does: "sends on", Object: f.Subject}
-	switch f.Role {
-	case flows.Receive:
-		row.Does = "receives"
-	case flows.Consume:
-		row.Does, row.Object = "consumes", f.Stream+" > "+f.Consumer
-	}
+	object := objectOf(f.Key)
 	if f.Queue != "" {
-		row.Object += " (queue " + f.Queue + ")"
+		object += " (queue " + f.Queue + ")"
 	}
-	row.Object = tracepage.SanitizeText(row.Object)
-	if o.isTroubled(f.Key) {
-		row.Tone = worse(row.Tone, Warning)
+	return Row{
+		Figures: judge.FiguresOf(f.Counts, span), Tone: o.toneOf(f.Key), Account: o.accountName(f.Account),
+		Client: clientName(f.Key), Does: verbs[f.Role], Object: tracepage.SanitizeText(object), Address: o.flowAddress(f.Key),
 	}
-	if o.FlowAddress != nil {
-		row.Address = o.FlowAddress(f.Key)
+}
+
+// objectOf returns the subject of a flow, or its stream and consumer.
+func objectOf(k flows.Key) string {
+	switch {
+	case k.Role != flows.Consume:
+		return k.Subject
+	case k.Consumer == judge.Ephemeral:
+		return judge.Target(k)
 	}
-	return row
+	return k.Stream + " > " + k.Consumer
 }
 
 func clientName(k flows.Key) string { return tracepage.SanitizeText(cmp.Or(k.Client, "(no name)")) }

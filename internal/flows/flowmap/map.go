@@ -16,6 +16,9 @@ import (
 	"github.com/midge-nats/midge/internal/trace/show/tracepage"
 )
 
+// maxRows limits the table of a page that is renewed every few seconds.
+const maxRows = 200
+
 // Style is the style sheet of a drawing. The page defines the colours.
 //
 //go:embed map.css
@@ -27,20 +30,21 @@ var markup string
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("file").Funcs(template.FuncMap{
 		"rate": formatRate, "share": formatShare, "time": formatTime,
-		"box": func() [2]int { return [2]int{boxHeight, -boxHeight / 2} },
 	}).Parse(markup))
 })
 
 // Options select what a map shows, and where its links lead. The zero value selects everything, without links.
 type Options struct {
-	Account  string          // the name of the only account to show
-	Filter   string          // show only the flows with this in a name, and those that they talk to
-	Kept     string          // Map.Drawn of the previous map, whose flows stay unless troubled ones need the room
-	Findings []judge.Finding // their flows are in trouble, whatever their figures
+	Account  string          // the name of the only account to show, with its neighbours
+	Filter   string          // see the function Filter
+	Kept     string          // Map.Drawn of the previous map, whose lines stay unless those with findings need the room
+	Findings []judge.Finding // the worst first
 
 	AccountName   func(id string) string
 	FlowAddress   func(flows.Key) string
 	FilterAddress func(filter string) string
+
+	tones map[flows.Key]Tone // of Findings
 }
 
 func (o *Options) accountName(id string) string {
@@ -50,14 +54,26 @@ func (o *Options) accountName(id string) string {
 	return tracepage.SanitizeText(id)
 }
 
-func (o *Options) isTroubled(k flows.Key) bool {
-	return slices.ContainsFunc(o.Findings, func(f judge.Finding) bool { return f.Flow == k })
+// toneOf returns the tone of the worst finding about some flows.
+func (o *Options) toneOf(keys ...flows.Key) (tone Tone) {
+	if o.tones == nil {
+		o.tones = make(map[flows.Key]Tone)
+		for _, f := range o.Findings {
+			o.tones[f.Flow] = worse(o.tones[f.Flow], toneOfFinding(&f))
+		}
+	}
+	for _, k := range keys {
+		tone = worse(tone, o.tones[k])
+	}
+	return tone
 }
 
-// isAffected reports whether the trouble of a flow is that of a service that it calls.
-func (o *Options) isAffected(e *entry) bool {
-	affects := func(f judge.Finding) bool { return f.Affects(e.Key) }
-	return e.row.Tone != Good && e.Requests > 0 && !o.isTroubled(e.Key) && slices.ContainsFunc(o.Findings, affects)
+// flowAddress returns "" for a stream.
+func (o *Options) flowAddress(k flows.Key) string {
+	if o.FlowAddress == nil || k.Role == "" {
+		return ""
+	}
+	return o.FlowAddress(k)
 }
 
 func (o *Options) filterAddress(filter string) string {
@@ -70,77 +86,71 @@ func (o *Options) filterAddress(filter string) string {
 // Map is the picture of a report, and its flows as a table.
 type Map struct {
 	Drawing template.HTML `json:"drawing"` // with its legend; empty if there is no flow
-	Drawn   string        `json:"drawn"`   // identifies the flows that are drawn
-	Rows    []Row         `json:"rows"`    // the worst first, and then by name
-	Notes   []string      `json:"notes"`   // what is left out
+	Drawn   string        `json:"drawn"`   // identifies the lines that are drawn
+	Rows    []Row         `json:"rows"`    // those with findings first, and then by name
+	Notes   []string      `json:"notes"`   // what the map leaves out of the report; see also judge.Gaps
 }
 
-// Draw returns the map of a report.
+// Draw returns the map of a finished report, for the live page.
 func Draw(r *flows.Report, o *Options) (*Map, error) {
-	list, numCalls := o.candidates(r)
-	var ids []string
-	for _, e := range choose(list, r.Paths) {
-		ids = append(ids, e.id)
+	m, err := draw(r, o)
+	if err == nil && len(m.Rows) > maxRows {
+		m.Notes = append(m.Notes, fmt.Sprintf("The table lists %d of %s.", maxRows, wording.CountThousands(len(m.Rows), "flow")))
+		m.Rows = m.Rows[:maxRows]
 	}
-	m := &Map{Drawn: strings.Join(ids, "."), Rows: []Row{}, Notes: notesOn(r, list)}
-	if len(list) == 0 {
+	return m, err
+}
+
+func draw(r *flows.Report, o *Options) (*Map, error) {
+	r, hidesCalls := o.selectFlows(r)
+	g := newGraph(r, o.Findings)
+	m := &Map{Drawn: o.choose(g), Rows: []Row{}}
+	m.Notes = describeChoice(g)
+	if len(g.nodes) == 0 {
 		return m, nil
 	}
-	g := newGraph(r, o, list)
-	g.HidesCalls = numCalls > 0
-	g.layOut()
+	p := newPicture(r, g, o)
+	p.HidesCalls = hidesCalls
+	p.layOut()
 	var drawing strings.Builder
-	if err := templates().ExecuteTemplate(&drawing, "drawing", g); err != nil {
+	if err := templates().ExecuteTemplate(&drawing, "drawing", p); err != nil {
 		return nil, fmt.Errorf("draw the map: %w", err)
 	}
 	m.Drawing = template.HTML(drawing.String())
-	list = list[:min(len(list), maxRows)]
-	slices.SortFunc(list, func(a, b *entry) int {
-		return cmp.Or(cmp.Compare(b.row.Tone.severity(), a.row.Tone.severity()), compareEntries(a, b))
+	slices.SortFunc(r.Flows, func(a, b flows.Flow) int {
+		return cmp.Or(o.toneOf(b.Key).compare(o.toneOf(a.Key)), nodeKey(a.Key).Compare(nodeKey(b.Key)), a.Compare(b.Key))
 	})
-	for _, e := range list {
-		m.Rows = append(m.Rows, e.row)
+	for i := range r.Flows {
+		m.Rows = append(m.Rows, o.RowOf(&r.Flows[i], p.span))
 	}
 	return m, nil
 }
 
-// notesOn says what the map of the listed flows leaves out.
-func notesOn(r *flows.Report, list []*entry) []string {
-	notes := []string{}
-	add := func(holds bool, format string, args ...any) {
-		if holds {
-			notes = append(notes, tracepage.SanitizeProse(fmt.Sprintf(format, args...)))
-		}
+// describeChoice says what is not drawn of a graph.
+func describeChoice(g *graph) []string {
+	nodes := slices.DeleteFunc(slices.Clone(g.nodes), func(n *node) bool { return !n.isDrawn })
+	edges := slices.DeleteFunc(slices.Clone(g.edges), func(e *edge) bool { return !e.isDrawn })
+	if len(nodes) == len(g.nodes) && len(edges) == len(g.edges) {
+		return []string{}
 	}
-	var drawn, all uint64
-	var numDrawn, numUnwell int
-	for _, e := range list {
-		all += e.Messages
-		if e.isDrawn {
-			drawn += e.Messages
-			numDrawn++
-		} else if e.row.Tone != Good {
-			numUnwell++
-		}
+	const format = "The map draws %d of %s applications and streams, and %d of %s: those with findings, and then the busiest."
+	return []string{
+		fmt.Sprintf(format, len(nodes), wording.Thousands(len(g.nodes)), len(edges), wording.CountThousands(len(g.edges), "line")),
+		"Filter by a name to see it with its neighbours.",
 	}
-	add(numDrawn < len(list), "The map draws %d of %s, with %s of their messages: those in trouble, and then the busiest.",
-		numDrawn, wording.CountThousands(len(list), "flow"), formatShare(float64(drawn)/float64(max(all, 1))))
-	add(numUnwell > 0, "Of the others, %s errors, drops or delays.", wording.CountIrregular(numUnwell, "has", "have"))
-	add(len(list) > maxRows, "The table lists %d.", maxRows)
-	add(slices.ContainsFunc(list, func(e *entry) bool { return e.Sampled }), "Subjects and times of the busiest clients are sampled.")
-	add(r.Shortened, "Small flows count as %s, for lack of room.", flows.Other)
-	add(r.Restricted, "Permissions or a tracing domain hide flows or their clients.")
-	add(len(r.Unanswered) > 0, "No answer from %s.", wording.List(r.Unanswered))
-	add(len(r.NotCounted) > 0, "The clients of %s are not counted.", wording.List(r.NotCounted))
-	return notes
 }
 
-// WriteHTML writes a page with the findings of a report, its map and a table of its flows. It needs no other file.
-func WriteHTML(w io.Writer, r *flows.Report) error {
-	findings := judge.Findings(r)
-	m, err := Draw(r, &Options{Findings: findings, AccountName: flows.AccountNames(r)})
+// WriteHTML writes a page with the findings of a report, and the map and table of what passes a filter. It needs no
+// other file, so a label leads to its row of the table.
+func WriteHTML(w io.Writer, r *flows.Report, findings []judge.Finding, filter string) error {
+	m, err := draw(r, &Options{
+		Filter: filter, Findings: findings, AccountName: flows.AccountNames(r), FlowAddress: func(k flows.Key) string { return "#" + idOf(k) },
+	})
 	if err != nil {
 		return err
 	}
-	return templates().Execute(w, map[string]any{"Map": m, "Report": r, "Findings": findings, "Style": template.CSS(Style), "Mark": tracepage.Mark})
+	return templates().Execute(w, map[string]any{
+		"Map": m, "Report": r, "Findings": findings, "Gaps": judge.Gaps(r), "Filter": tracepage.SanitizeText(filter),
+		"Style": template.CSS(Style), "Mark": tracepage.Mark,
+	})
 }

@@ -13,175 +13,247 @@ import (
 	"github.com/midge-nats/midge/internal/flows/judge"
 )
 
-// parsePlace reads ACCOUNT/NAME. A name in capitals is a stream.
-func parsePlace(text string) flows.Place {
-	account, name, _ := strings.Cut(text, "/")
-	if name[0] >= 'A' && name[0] <= 'Z' {
-		return flows.Place{Account: account, Stream: name}
+// parseKey reads STREAM, CLIENT:SUBJECT, or CLIENT:STREAM/CONSUMER, each with an optional @ACCOUNT.
+func parseKey(text string, role flows.Role) flows.Key {
+	text, account, _ := strings.Cut(text, "@")
+	client, object, isFlow := strings.Cut(text, ":")
+	if !isFlow {
+		return flows.Key{Account: account, Stream: text}
 	}
-	return flows.Place{Account: account, Subject: name}
+	if stream, consumer, isConsumer := strings.Cut(object, "/"); isConsumer {
+		return flows.Key{Account: account, Role: flows.Consume, Client: client, Stream: stream, Consumer: consumer}
+	}
+	return flows.Key{Account: account, Role: role, Client: client, Subject: object}
 }
 
-// reportOf reads lines such as "send CLIENT PLACE" and "mirror PLACE PLACE".
+// reportOf reads lines such as "web:a.x S". A "-" at one end leaves the other without a line.
 func reportOf(lines ...string) *flows.Report {
 	r := &flows.Report{Until: time.Time{}.Add(time.Minute)}
 	for _, line := range lines {
-		words := strings.SplitN(line, " ", 3)
-		to := parsePlace(words[2])
-		if role := flows.Role(words[0]); role == flows.Send || role == flows.Receive || role == flows.Consume {
-			key := flows.Key{Account: to.Account, Role: role, Client: words[1], Subject: to.Subject, Stream: to.Stream, Consumer: words[1]}
-			r.Flows = append(r.Flows, flows.Flow{Key: key, Counts: flows.Counts{Messages: 600}})
-		} else {
-			r.Paths = append(r.Paths, flows.Path{Kind: words[0], From: parsePlace(words[1]), To: to})
+		from, to, _ := strings.Cut(line, " ")
+		l := flows.Line{From: parseKey(from, flows.Send), To: parseKey(to, flows.Receive), Messages: 600}
+		if from != "-" && to != "-" {
+			r.Lines = append(r.Lines, l)
+		}
+		for _, k := range []flows.Key{l.From, l.To} {
+			if k.Role != "" && !slices.ContainsFunc(r.Flows, func(f flows.Flow) bool { return f.Key == k }) {
+				r.Flows = append(r.Flows, flows.Flow{Key: k, Counts: flows.Counts{Messages: 600}})
+			}
 		}
 	}
 	return r
 }
 
-func graphOf(r *flows.Report, o *Options) *graph {
-	list, _ := o.candidates(r)
-	choose(list, r.Paths)
-	g := newGraph(r, o, list)
-	g.layOut()
-	return g
+func pictureOf(r *flows.Report, o *Options) *picture {
+	r, _ = o.selectFlows(r)
+	g := newGraph(r, o.Findings)
+	o.choose(g)
+	p := newPicture(r, g, o)
+	p.layOut()
+	return p
 }
 
-func edgesOf(g *graph) string {
-	var edges []string
-	for _, e := range g.Edges {
-		edges = append(edges, e.from.Name+"→"+e.to.Name)
+func mustDraw(t *testing.T, r *flows.Report, o *Options) *Map {
+	t.Helper()
+	m, err := Draw(r, o)
+	if err != nil {
+		t.Fatal(err)
 	}
-	slices.Sort(edges)
-	return strings.Join(edges, " ")
+	return m
 }
 
-func TestEdgesFollowMessages(t *testing.T) {
+// read returns the rows of s, but for its rate and its kind.
+func read(s *shape) string {
+	var texts []string
+	for _, row := range s.Rows {
+		if row.Class != "rate" && row.Text != "stream" {
+			texts = append(texts, row.Text)
+		}
+	}
+	return strings.Join(texts, " ")
+}
+
+// describe lists each line as FROM→[LABEL]→TO, with ← if it runs to the left, and each box that has no line.
+func describe(p *picture) string {
+	var list []string
+	senders := make(map[*shape]*shape)
+	for _, s := range p.Strokes {
+		from, to := s.way[0], s.way[len(s.way)-1]
+		if from.isBox() {
+			senders[to] = from
+		} else if from.X < to.X {
+			list = append(list, fmt.Sprintf("%s→[%s]→%s", read(senders[from]), read(from), read(to)))
+		} else {
+			list = append(list, fmt.Sprintf("%s←[%s]←%s", read(to), read(from), read(senders[from])))
+		}
+	}
+	for _, s := range p.Shapes {
+		if len(s.beside[0])+len(s.beside[1]) == 0 {
+			list = append(list, read(s))
+		}
+	}
+	slices.Sort(list)
+	return strings.Join(list, "; ")
+}
+
+func TestMapHasTheLinesOfTheReport(t *testing.T) {
+	shop := []string{"web:a cart:a", "cart:b price:b", "price:c S", "S mail:S/m", "web:$JS.API.INFO -"}
 	for name, c := range map[string]struct {
-		lines        []string
-		filter, want string
+		lines   []string
+		options Options
+		want    string
 	}{
-		"wildcard": {lines: []string{"send s A/a.x", "send s A/b", "receive r A/a.>"}, want: "a.x→r s→a.x s→b"},
-		"accounts": {lines: []string{"send s A/a.x", "receive r B/a.>"}, want: "a.>→r s→a.x"},
-		"import": {
-			lines: []string{"send s A/a.x", "import A/a.> B/a.>", "import A/a.> C/a.>", "receive r B/a.x", "receive idle B/a.y"},
-			want:  "a.x→a.x a.x→r a.y→idle s→a.x",
-		},
-		"mapping and mirror": {
-			lines: []string{"send s A/old", "mapping A/old A/new", "stream A/new A/S", "mirror A/S A/M", "consume c A/M"},
-			want:  "M→c S→M new→S old→new s→old",
-		},
-		"whole mapping": {lines: []string{"send s A/a.1", "mapping A/a.1 A/a.2", "stream A/a.* A/S", "receive r A/a.*"}, want: "a.1→a.2 a.2→S a.2→r s→a.1"},
-		"partial mapping": {
-			lines: []string{"send s A/a.1", "mapping A/a.1 A/a.2", "mapping A/a.1 A/a.1", "receive r A/a.*"},
-			want:  "a.1→a.2 a.1→r a.2→r s→a.1",
-		},
-		"circle":       {lines: []string{"send s A/a", "stream A/a A/S", "republish A/S A/a"}, want: "a→S s→a"},
-		"past a limit": {lines: []string{"send s A/" + flows.Other, "receive r A/*"}, want: "*→r s→(all other)"},
-		"calls":        {lines: []string{"send s A/a", "send s A/$JS.API.INFO"}, want: "s→a"},
-		"filter": {
-			lines:  []string{"send s A/a", "send t A/b", "stream A/a A/S", "consume c A/S", "receive c2 A/b"},
-			filter: "c", want: "S→c a→S s→a",
+		"chain":            {lines: shop, want: "S→[consumer m]→mail; cart→[b]→price; price→[c]→S; web→[a]→cart"},
+		"cycle":            {lines: []string{"web:in z:in", "z:x b:x", "b:y z:y"}, want: "web→[in]→z; z←[y]←b; z→[x]→b"},
+		"to itself":        {lines: []string{"a:x a:x"}, want: "a to itself: x"},
+		"only overlapping": {lines: []string{"web:*.get -", "- log:orders.>"}, want: "log no sender seen: orders.>; web no receiver seen: *.get"},
+		"ephemeral":        {lines: []string{"S office:S/*"}, want: "S→[ephemeral consumer]→office"},
+		"streams":          {lines: []string{"S M", "M a:x"}, want: "M→[republished to x]→a; S→[copies]→M"},
+		"no name":          {lines: []string{":x S"}, want: "(no name) unnamed clients→[x]→S"},
+		"many subjects":    {lines: []string{"a:1 b:*", "a:2 b:*", "a:3 b:*", "a:4 b:*", "a:5 b:*"}, want: "a→[1 2 3 and 2 more]→b"},
+		"neighbours":       {lines: shop, options: Options{Filter: "cart"}, want: "cart→[b]→price; web→[a]→cart"},
+		"a stream":         {lines: shop, options: Options{Filter: "S"}, want: "S→[consumer m]→mail; price→[c]→S"},
+		"part of a name":   {lines: shop, options: Options{Filter: "MAI"}, want: "S→[consumer m]→mail"},
+		"calls":            {lines: shop, options: Options{Filter: "$"}, want: "web no receiver seen: $JS.API.INFO"},
+		"no match":         {lines: shop, options: Options{Filter: "nobody"}},
+		"an account": {
+			lines:   []string{"a:x@A a:x@B", "b:y@B c:y@B"},
+			options: Options{Account: "A"}, want: "a in A→[x]→a in B",
 		},
 	} {
-		if got := edgesOf(graphOf(reportOf(c.lines...), &Options{Filter: c.filter})); got != c.want {
-			t.Errorf("%s: the edges are %s, want %s", name, got, c.want)
+		if got := describe(pictureOf(reportOf(c.lines...), &c.options)); got != c.want {
+			t.Errorf("%s: the map has\n%s, want\n%s", name, got, c.want)
 		}
 	}
 }
 
-// randomReport returns the flows of 200 applications, whose links depend on the seed, and whose rates on the turn.
-func randomReport(seed, turn uint64) *flows.Report {
+func TestDirectReadsAreALine(t *testing.T) {
+	r := reportOf("web:$JS.API.DIRECT.GET.KV_A.> -")
+	r.Lines = []flows.Line{{From: flows.Key{Stream: "KV_A"}, To: r.Flows[0].Key, Messages: 1}}
+	if got := describe(pictureOf(r, &Options{})); got != "KV_A→[direct reads]→web" {
+		t.Errorf("the map has %s", got)
+	}
+}
+
+func TestMessageForSeveralReceiversCountsOnce(t *testing.T) {
+	p := pictureOf(reportOf("a:x b:x", "a:x c:x"), &Options{})
+	if len(p.Shapes) != 4 || p.Shapes[3].Rows[1].Text != "10/s" {
+		t.Errorf("%d shapes, of which the last has %v", len(p.Shapes), p.Shapes[len(p.Shapes)-1].Rows)
+	}
+}
+
+// randomReport returns the flows of some applications, whose lines depend on the seed, and whose rates on the turn.
+func randomReport(size int, seed, turn uint64) *flows.Report {
 	random := rand.New(rand.NewPCG(seed, 0))
 	var lines []string
-	for i := range 100 {
-		lines = append(lines, fmt.Sprintf("send s%d A/a.%d", i, random.IntN(20)), fmt.Sprintf("receive r%d A/a.%d", i, random.IntN(20)))
-	}
-	for i := range 6 {
-		lines = append(lines, fmt.Sprintf("stream A/a.%d A/S%d", random.IntN(20), i), fmt.Sprintf("source A/S%d A/S%d", random.IntN(6), i),
-			fmt.Sprintf("republish A/S%d A/a.%d", random.IntN(20), random.IntN(20)), fmt.Sprintf("consume c%d A/S%[1]d", i))
+	for i := range size {
+		lines = append(lines, fmt.Sprintf("app%d:a app%d:a", i, random.IntN(size/2)), fmt.Sprintf("app%d:b S%d", random.IntN(size), i%3),
+			fmt.Sprintf("S%d app%d:S%[1]d/c", i%3, random.IntN(size)), fmt.Sprintf("alone%d:c -", i%5))
 	}
 	r := reportOf(lines...)
 	random = rand.New(rand.NewPCG(seed, turn))
 	for i := range r.Flows {
-		r.Flows[i].Messages = 10 + random.Uint64N(10000)
+		r.Flows[i].Messages = 10 + random.Uint64N(100000)
+	}
+	for i := range r.Lines {
+		r.Lines[i].Messages = 10 + random.Uint64N(100000)
 	}
 	return r
 }
 
 func TestNothingOverlaps(t *testing.T) {
-	for seed := range uint64(30) {
-		g := graphOf(randomReport(seed, 1), &Options{})
-		nodes := g.Nodes
-		for _, e := range g.Edges {
-			nodes = append(nodes, e.lanes...)
-			if e.from.X >= e.to.X {
-				t.Errorf("seed %d: %s does not run to the right", seed, e.Title)
-			}
-		}
-		for i, a := range nodes {
-			overlaps := func(b *node) bool { return a.X == b.X && math.Abs(a.Y-b.Y) < (a.height()+b.height())/2 }
-			if slices.ContainsFunc(nodes[:i], overlaps) || a.Y < headHeight || a.Y > g.Height {
-				t.Errorf("seed %d: %s %s overlaps or is outside", seed, a.Kind, a.Name)
+	for seed := range uint64(40) {
+		p := pictureOf(randomReport(5+int(seed)*5, seed, 1), &Options{})
+		for i, a := range p.Shapes {
+			overlaps := func(b *shape) bool { return a.X < b.X+b.W && b.X < a.X+a.W && math.Abs(a.Y-b.Y) < (a.H+b.H)/2 }
+			isInside := a.Top() >= 0 && a.Top()+a.H <= p.Height && a.X+a.W <= p.Width
+			if slices.ContainsFunc(p.Shapes[:i], overlaps) || !isInside {
+				t.Errorf("seed %d: %s overlaps or is outside", seed, read(a))
 			}
 		}
 	}
 }
 
 func TestMapStandsStillWhileRatesChange(t *testing.T) {
-	positions := func(g *graph) (list []string) {
-		for _, n := range g.Nodes {
-			list = append(list, fmt.Sprint(n.Name, n.X, n.Y))
+	positions := func(p *picture) (list []string) {
+		for _, s := range p.Shapes {
+			list = append(list, fmt.Sprint(read(s), s.X, s.Y))
 		}
 		return list
 	}
-	for seed := range uint64(10) {
-		first, err := Draw(randomReport(seed, 1), &Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		before, after := graphOf(randomReport(seed, 1), &Options{}), graphOf(randomReport(seed, 2), &Options{Kept: first.Drawn})
-		if !slices.Equal(positions(before), positions(after)) {
-			t.Errorf("seed %d: the boxes have moved from\n%q to\n%q", seed, positions(before), positions(after))
+	for seed := range uint64(20) {
+		size := 10 + int(seed)*10
+		first := randomReport(size, seed, 1)
+		findings := []judge.Finding{{Kind: judge.Slow, Flow: first.Lines[0].To}}
+		kept := mustDraw(t, first, &Options{Findings: findings}).Drawn
+		before := positions(pictureOf(first, &Options{Findings: findings}))
+		after := positions(pictureOf(randomReport(size, seed, 2), &Options{Findings: findings, Kept: kept}))
+		if !slices.Equal(before, after) {
+			t.Errorf("seed %d: the boxes have moved from\n%q to\n%q", seed, before, after)
 		}
 	}
 }
 
-func TestTroubleIsDrawnHoweverSmall(t *testing.T) {
-	r := randomReport(1, 1)
-	first, err := Draw(r, &Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	failing := reportOf("send caller A/rare", "receive <b>failing A/rare").Flows
-	failing[0].Counts, failing[1].Counts = flows.Counts{Messages: 4}, flows.Counts{Messages: 4, Errors: 4}
-	r.Flows = append(r.Flows, failing...)
-	r.Unanswered = []string{"n2"}
-	m, err := Draw(r, &Options{Kept: first.Drawn, Findings: judge.Findings(r)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"<bdi>caller<", "<bdi>&lt;b&gt;failing<", "100% errors", "more receivers", "of 208 flows", "No answer from n2."} {
-		if !strings.Contains(string(m.Drawing)+strings.Join(m.Notes, " "), want) {
-			t.Errorf("the map lacks %q; its notes are %q", want, m.Notes)
+func TestLargeMapNamesEveryApplicationOnce(t *testing.T) {
+	r := randomReport(200, 1, 1)
+	m := mustDraw(t, r, &Options{})
+	for i := range 200 {
+		if n := strings.Count(string(m.Drawing), fmt.Sprintf("<bdi>app%d<", i)); n != 1 {
+			t.Errorf("app%d is there %d times", i, n)
 		}
 	}
-	if len(m.Rows) != maxRows || m.Rows[0].Tone != Bad {
-		t.Errorf("%d rows begin with %+v", len(m.Rows), m.Rows[0])
+	if notes := strings.Join(m.Notes, " "); !strings.Contains(notes, "of 208 applications and streams") || !strings.Contains(notes, "lists 200 of") {
+		t.Errorf("the notes are %q", notes)
 	}
 }
 
-func TestFailingServiceStandsOutFromItsCallers(t *testing.T) {
-	r := reportOf("send caller A/a", "receive service A/a", "send lonely A/b")
+func TestFindingIsDrawnHoweverSmall(t *testing.T) {
+	r, rare := randomReport(200, 1, 1), reportOf("caller:rare <b>failing:rare")
+	kept := mustDraw(t, r, &Options{}).Drawn
+	rare.Lines[0].Messages = 1
+	r.Flows, r.Lines = append(r.Flows, rare.Flows...), append(r.Lines, rare.Lines...)
+	o := &Options{Kept: kept, Findings: []judge.Finding{{Kind: judge.Errors, Flow: rare.Lines[0].To, Text: "<b>"}}}
+	if got := describe(pictureOf(r, o)); !strings.Contains(got, "caller→[rare]→<b>failing errors") {
+		t.Errorf("the map has %s", got)
+	}
+	if m := mustDraw(t, r, o); m.Rows[0].Tone != Bad || strings.Contains(string(m.Drawing), "<b>") {
+		t.Errorf("the rows begin with %+v, in\n%s", m.Rows[0], m.Drawing)
+	}
+}
+
+func TestOnlyFindingsHaveAColour(t *testing.T) {
+	r := reportOf("caller:a service:a", "lonely:b -")
 	for i := range r.Flows {
-		r.Flows[i].Requests, r.Flows[i].Errors = 600, 60
+		r.Flows[i].Errors, r.Flows[i].Dropped = 300, 300
+		r.Flows[i].Took.Observe(time.Minute, 600)
 	}
-	var affected []string
-	for _, n := range graphOf(r, &Options{Findings: judge.Findings(r)}).Nodes {
-		if n.IsAffected {
-			affected = append(affected, n.Name)
+	if m := fmt.Sprint(mustDraw(t, r, &Options{})); strings.Contains(m, string(Bad)) || strings.Contains(m, string(Warning)) {
+		t.Errorf("without a finding, the map is\n%s", m)
+	}
+	var coloured []string
+	for _, s := range pictureOf(r, &Options{Findings: []judge.Finding{{Kind: judge.Slow, Flow: r.Flows[1].Key}}}).Shapes {
+		if s.Tone != "" {
+			coloured = append(coloured, read(s))
 		}
 	}
-	if !slices.Equal(affected, []string{"caller"}) {
-		t.Errorf("the boxes of %q are pale, want only the caller's", affected)
+	if want := []string{"service slow"}; !slices.Equal(coloured, want) {
+		t.Errorf("%q have a colour, want %q", coloured, want)
+	}
+}
+
+func TestFileHasGapsAndFollowsTheFilter(t *testing.T) {
+	r := reportOf("web:a cart:a", "batch:b S")
+	r.Unanswered, r.NotCounted = []string{"n2"}, []string{"<old>"}
+	var page strings.Builder
+	if err := WriteHTML(&page, r, nil, "cart"); err != nil {
+		t.Fatal(err)
+	}
+	id := idOf(r.Flows[0].Key)
+	for text, want := range map[string]bool{
+		"No answer from n2": true, "clients of &lt;old&gt; are not": true, `href="#` + id: true, `<tr id="` + id: true, "batch": false, "<script": false,
+	} {
+		if strings.Contains(page.String(), text) != want {
+			t.Errorf("the page has %q: %v", text, !want)
+		}
 	}
 }

@@ -44,19 +44,24 @@ type Finding struct {
 	Instance *flows.Instance `json:"instance,omitempty"` // the connection that stands out, if one does
 	Text     string          `json:"text"`               // a sentence that is safe to show; it lacks the account
 
-	weight  float64       // orders the findings of one kind
-	sources []flows.Place // where the requests come from, if the finding is about a service
+	weight  float64     // orders the findings of one kind
+	callers []flows.Key // if the finding is about a service
 }
 
+// IsCritical reports whether work has failed, and is not only slow or lost on the way.
+func (f Finding) IsCritical() bool { return f.Kind == NoResponse || f.Kind == Errors }
+
 // Affects reports whether k sends to the service that f is about.
-func (f Finding) Affects(k flows.Key) bool {
-	return k.Role == flows.Send && slices.ContainsFunc(f.sources, func(p flows.Place) bool { return Meet(p, PlaceOf(k)) })
-}
+func (f Finding) Affects(k flows.Key) bool { return slices.Contains(f.callers, k) }
 
 // Findings returns what needs attention in a report, worst first. Callers have a finding only for the errors that no
 // failing service accounts for.
 func Findings(r *flows.Report) (findings []Finding) {
 	groups := groupsOf(r.Flows)
+	senders := make(map[flows.Key][]flows.Key)
+	for _, line := range r.Lines {
+		senders[line.To] = append(senders[line.To], line.From)
+	}
 	var failing []failingService
 	for _, g := range groups {
 		if g.key.Role == flows.Send {
@@ -65,9 +70,9 @@ func Findings(r *flows.Report) (findings []Finding) {
 		failed := g.findErrors()
 		own := slices.Concat(failed, g.findSlow())
 		if g.key.Role == flows.Receive && len(own) > 0 {
-			sources := PlacesAround(r.Paths, g.key)
+			callers := g.listSenders(senders)
 			for i := range own {
-				own[i].sources = sources
+				own[i].callers = callers
 			}
 		}
 		if g.key.Role == flows.Receive && len(failed) > 0 {
@@ -78,7 +83,7 @@ func Findings(r *flows.Report) (findings []Finding) {
 	for _, g := range groups {
 		if g.key.Role == flows.Send {
 			if !g.attributeErrors(failing) {
-				findings = append(findings, g.nameSilent(g.findErrors(), groups, r.Paths)...)
+				findings = append(findings, g.nameSilent(g.findErrors(), groups, senders)...)
 			}
 			findings = append(findings, g.findSlow()...)
 		}
@@ -102,7 +107,7 @@ type failingService struct {
 func (g *group) attributeErrors(services []failingService) bool {
 	rest := errorsOf(g.total)
 	for i := range services {
-		if s := &services[i]; rest.failed > 0 && s.Affects(g.key) {
+		if s := &services[i]; rest.failed > 0 && slices.ContainsFunc(s.callers, g.has) {
 			n := min(rest.failed, s.unclaimed)
 			rest.failed -= n
 			s.unclaimed -= n
@@ -113,15 +118,13 @@ func (g *group) attributeErrors(services []failingService) bool {
 
 // nameSilent adds to the findings of callers the subscribers that have ignored their requests. Nothing tells which of
 // those is the service, and which is only listening.
-func (g *group) nameSilent(findings []Finding, groups []*group, paths []flows.Path) []Finding {
+func (g *group) nameSilent(findings []Finding, groups []*group, senders map[flows.Key][]flows.Key) []Finding {
 	if len(findings) == 0 || g.total.Took.Count() >= g.total.Requests {
 		return findings
 	}
-	places := PlacesAround(paths, g.key)
 	var names []string
 	for _, other := range groups {
-		meets := func(p flows.Place) bool { return Meet(p, PlaceOf(other.key)) }
-		if other.total.Ignored > 0 && slices.ContainsFunc(places, meets) {
+		if other.total.Ignored > 0 && slices.ContainsFunc(other.listSenders(senders), g.has) {
 			for _, f := range other.flows {
 				names = append(names, f.Client)
 			}
@@ -232,11 +235,11 @@ func (g *group) findSlow() (findings []Finding) {
 	return findings
 }
 
-// findBehind returns a finding for a consumer whose messages wait longer and longer, or long. One that catches up has
-// none.
+// findBehind returns a finding for a consumer whose backlog grows, and whose messages wait longer and longer, or long.
+// One that reads old messages and catches up has none.
 func (g *group) findBehind(period time.Duration) []Finding {
 	recent := timesWithout(g.total.Waited, g.waitedEarly)
-	if recent.Count() < minTimes {
+	if recent.Count() < minTimes || g.total.BacklogGrowth <= 0 {
 		return nil
 	}
 	before, now := g.waitedEarly.Quantile(0.5), recent.Quantile(0.5)

@@ -8,6 +8,9 @@ import (
 	"github.com/midge-nats/midge/internal/flows"
 )
 
+// Ephemeral is the Consumer of a flow whose consumers have names that a library or the server has made up.
+const Ephemeral = "*"
+
 // group holds the flows that do one job: a queue group, the senders or subscribers of one name, or the clients of a
 // consumer. Their names may differ, as those of worker-1 and worker-2 do. The senders that fail on a subject are one
 // group too, so that they have one finding.
@@ -31,13 +34,13 @@ func groupsOf(list []flows.Flow) (groups []*group) {
 	hasUnclaimedDrops := make(map[flows.Place]bool) // which may be those of any sender
 	for i := range list {
 		if f := &list[i]; f.Role == flows.Send && f.Client == flows.Other && f.Dropped > f.Messages {
-			hasUnclaimedDrops[PlaceOf(f.Key)] = true
+			hasUnclaimedDrops[placeOf(f.Key)] = true
 		}
 	}
 	for i := range list {
 		f := &list[i]
 		key := f.Key
-		fails := hasUnclaimedDrops[PlaceOf(key)] || max(errorsOf(f.Counts).share(), dropsOf(f.Counts).share()) >= minFailureShare
+		fails := hasUnclaimedDrops[placeOf(key)] || max(errorsOf(f.Counts).share(), dropsOf(f.Counts).share()) >= minFailureShare
 		if key.Role == flows.Consume || key.Queue != "" || (key.Role == flows.Send && fails) {
 			key.Client, key.ByUser = "", false
 		}
@@ -57,6 +60,20 @@ func groupsOf(list []flows.Flow) (groups []*group) {
 		}
 	}
 	return groups
+}
+
+func placeOf(k flows.Key) flows.Place { return flows.Place{Account: k.Account, Subject: k.Subject} }
+
+func (g *group) has(k flows.Key) bool {
+	return slices.ContainsFunc(g.flows, func(f *flows.Flow) bool { return f.Key == k })
+}
+
+// listSenders returns the flows whose messages the group has got, given the senders of each flow.
+func (g *group) listSenders(senders map[flows.Key][]flows.Key) (list []flows.Key) {
+	for _, f := range g.flows {
+		list = append(list, senders[f.Key]...)
+	}
+	return list
 }
 
 // countIgnoredAsErrors is for a queue group that responds, and so has no member that is only listening.
@@ -147,7 +164,7 @@ func Name(name string) string {
 	switch name {
 	case "":
 		return "(no name)"
-	case flows.Other:
+	case flows.Other, flows.OtherAccounts, flows.OtherServers:
 		return name
 	}
 	return wording.Name(name)
@@ -155,8 +172,11 @@ func Name(name string) string {
 
 // Target returns the subject of a flow, or its stream and consumer, in a form that is safe to show.
 func Target(k flows.Key) string {
-	if k.Role == flows.Consume {
-		return Name(k.Stream) + " > " + Name(k.Consumer)
+	switch {
+	case k.Role != flows.Consume:
+		return wording.Text(k.Subject)
+	case k.Consumer == Ephemeral:
+		return Name(k.Stream) + " > (ephemeral)"
 	}
-	return wording.Text(k.Subject)
+	return Name(k.Stream) + " > " + Name(k.Consumer)
 }

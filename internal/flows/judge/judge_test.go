@@ -45,13 +45,27 @@ func worker(client string, counts ...flows.Counts) flows.Flow {
 }
 
 func waiting(early, late time.Duration) flows.Flow {
-	f := worker("mailer", flows.Counts{Messages: 100, Waited: times(50, late)})
+	f := worker("mailer", flows.Counts{Messages: 100, BacklogGrowth: 5, Waited: times(50, late)})
 	f.WaitedEarly = times(50, early)
 	f.Waited.Add(f.WaitedEarly)
 	return f
 }
 
+// linesOf returns a line from each sender but "stranger" to each subscriber.
+func linesOf(list []flows.Flow) (lines []flows.Line) {
+	for _, from := range list {
+		for _, to := range list {
+			if from.Role == flows.Send && from.Client != "stranger" && to.Role == flows.Receive {
+				lines = append(lines, flows.Line{From: from.Key, To: to.Key, Messages: 1})
+			}
+		}
+	}
+	return lines
+}
+
 func TestFindings(t *testing.T) {
+	catchingUp := waiting(time.Hour, 2*time.Hour)
+	catchingUp.BacklogGrowth = -100
 	good := requests(100, 0, 20*ms)
 	latelySlow := requests(80, 0, 20*ms)
 	latelySlow.Add(requests(20, 0, 120*ms))
@@ -64,7 +78,7 @@ func TestFindings(t *testing.T) {
 		f.Account = account
 		return f
 	}
-	paths := []flows.Path{{Kind: "import", From: flows.Place{Account: "importer", Subject: "price.>"}, To: flows.Place{Subject: "price.>"}}}
+	listener := flow(flows.Key{Role: flows.Receive, Client: "logger", Subject: ">"}, flows.Counts{Messages: 9, Ignored: 9})
 	for name, c := range map[string]struct {
 		flows []flows.Flow
 		want  []string
@@ -102,6 +116,21 @@ func TestFindings(t *testing.T) {
 			[]flows.Flow{sender("web", requests(9, 9, 0))},
 			[]string{"no_response web: 9 of 9 requests from web on price.* got no response."},
 		},
+		"a silent subscriber": {
+			[]flows.Flow{sender("web", requests(9, 9, 0)), listener},
+			[]string{"no_response web: 9 of 9 requests from web on price.* got no response. Subscribed, but silent: logger."},
+		},
+		"patterns that only overlap": {
+			[]flows.Flow{sender("stranger", requests(9, 9, 0)), listener, service("a", requests(200, 40, ms))},
+			[]string{
+				"no_response stranger: 9 of 9 requests from stranger on price.* got no response.",
+				"errors a: a failed 40 of 200 requests on price.*.",
+			},
+		},
+		"an ephemeral consumer": {
+			[]flows.Flow{flow(flows.Key{Role: flows.Consume, Client: flows.OtherServers, Stream: "S", Consumer: "*"}, flows.Counts{Messages: 9, Errors: 9})},
+			[]string{"errors (other servers): 9 of 9 deliveries of S > (ephemeral) to (other servers) were refused or timed out."},
+		},
 		"more errors than the service has": {
 			[]flows.Flow{sender("web", requests(100, 50, ms)), service("a", requests(60, 10, ms))},
 			[]string{"errors a: a failed 10 of 60 requests on price.*.", "errors web: 50 of 100 requests from web on price.* failed."},
@@ -133,6 +162,7 @@ func TestFindings(t *testing.T) {
 			[]flows.Flow{waiting(2*time.Second, 6*time.Second)},
 			[]string{"behind mailer: ORDERS > mail loses ground: the median wait in the stream was 6.5s in the last 1m, and 1.9s before."},
 		},
+		"reading old messages": {[]flows.Flow{catchingUp}, nil},
 		"far behind": {
 			[]flows.Flow{waiting(2*time.Minute, 2*time.Minute)},
 			[]string{"behind mailer: ORDERS > mail is behind: the median wait in the stream was 2m3s in the last 1m."},
@@ -143,7 +173,7 @@ func TestFindings(t *testing.T) {
 		},
 	} {
 		var got []string
-		for _, f := range Findings(&flows.Report{Until: time.Time{}.Add(2 * time.Minute), Flows: c.flows, Paths: paths}) {
+		for _, f := range Findings(&flows.Report{Until: time.Time{}.Add(2 * time.Minute), Flows: c.flows, Lines: linesOf(c.flows)}) {
 			got = append(got, fmt.Sprintf("%s %s: %s", f.Kind, f.Flow.Client, f.Text))
 		}
 		if !slices.Equal(got, c.want) {

@@ -6,7 +6,8 @@ import (
 	"github.com/midge-nats/midge/internal/flows"
 )
 
-// The numbers of flows that a server tells apart. Past one of them, a new flow counts as flows.Other.
+// The numbers of flows that a server tells apart; see also flows.WithReserve. Past one of them, a new flow counts as
+// flows.Other.
 const (
 	maxClientFlows  = 250
 	maxAccountFlows = 1000
@@ -27,48 +28,84 @@ func clientOf(key flows.Key) client { return client{key.Account, key.Client, key
 
 // admission decides which flows have a key of their own. The first come first, so a flood displaces none.
 type admission struct {
-	lastSeen  map[flows.Key]time.Time
+	admitted  map[flows.Key]admittedFlow
 	byAccount map[string]int
 	byClient  map[client]int
+	numWords  map[flows.Key]int // by the key of a client's declared pattern
+}
+
+type admittedFlow struct {
+	lastSeen time.Time
+	under    string // the declared pattern in whose numWords it counts, or ""
+	isFolded bool
 }
 
 func newAdmission() admission {
-	return admission{make(map[flows.Key]time.Time), make(map[string]int), make(map[client]int)}
+	return admission{make(map[flows.Key]admittedFlow), make(map[string]int), make(map[client]int), make(map[flows.Key]int)}
 }
 
-// admit returns the key under which a flow counts.
-func (a *admission) admit(key flows.Key, now time.Time) flows.Key {
-	isWhole := max(len(key.Subject), len(key.Queue)) < flows.MaxTextBytes // no permission can be checked for a part
-	if isWhole && a.tryAdd(key, now, a.byClient[clientOf(key)] < maxClientFlows) {
-		return key
-	}
-	if rest := key.RestOfClient(); a.tryAdd(rest, now, true) {
-		return rest
-	}
-	return key.RestOfAccount()
+func withSubject(key flows.Key, subject string) flows.Key {
+	key.Subject = subject
+	return key
 }
 
-func (a *admission) tryAdd(key flows.Key, now time.Time, hasClientRoom bool) bool {
-	if _, isKnown := a.lastSeen[key]; !isKnown {
-		n := a.byAccount[key.Account]
-		hasServerRoom := len(a.lastSeen) < maxServerFlows || n < minAccountFlows
-		if !hasClientRoom || n >= maxAccountFlows || !hasServerRoom {
+// admit gives f the key under which it counts.
+func (a *admission) admit(f *flows.Flow, now time.Time) {
+	if a.mustFold(f) {
+		f.Subject, f.IsFolded = f.Declared, true
+	}
+	isWhole := max(len(f.Subject), len(f.Queue)) < flows.MaxTextBytes // no permission can be checked for a part
+	hasClientRoom := a.byClient[clientOf(f.Key)] < flows.WithReserve(maxClientFlows, f.HasFailures())
+	if isWhole && a.tryAdd(f, now, hasClientRoom) {
+		return
+	}
+	f.Key, f.Pattern = f.RestOfClient(), flows.Pattern{}
+	if !a.tryAdd(f, now, true) {
+		f.Key = f.RestOfAccount()
+	}
+}
+
+// mustFold reports whether the connections of f's client have had too many subjects under its declared pattern.
+func (a *admission) mustFold(f *flows.Flow) bool {
+	if f.Role != flows.Send || !f.MayFold() {
+		return false
+	}
+	pattern := withSubject(f.Key, f.Declared)
+	_, isKnown := a.admitted[f.Key]
+	return a.admitted[pattern].isFolded || (!isKnown && a.numWords[pattern] >= flows.MaxWords)
+}
+
+func (a *admission) tryAdd(f *flows.Flow, now time.Time, hasClientRoom bool) bool {
+	x, isKnown := a.admitted[f.Key]
+	if !isKnown {
+		n, fails := a.byAccount[f.Account], f.HasFailures()
+		hasServerRoom := len(a.admitted) < flows.WithReserve(maxServerFlows, fails) || n < flows.WithReserve(minAccountFlows, fails)
+		if !hasClientRoom || n >= flows.WithReserve(maxAccountFlows, fails) || !hasServerRoom {
 			return false
 		}
-		a.byAccount[key.Account]++
-		a.byClient[clientOf(key)]++
+		a.byAccount[f.Account]++
+		a.byClient[clientOf(f.Key)]++
+		if f.Role == flows.Send && f.MayFold() {
+			x.under = f.Declared
+			a.numWords[withSubject(f.Key, x.under)]++
+		}
 	}
-	a.lastSeen[key] = now
+	x.lastSeen, x.isFolded = now, x.isFolded || f.IsFolded
+	a.admitted[f.Key] = x
 	return true
 }
 
 // expire frees the places of the flows that were idle for too long, or whose account's history has ended since.
 func (a *admission) expire(now time.Time, endOf func(account string) time.Time) {
-	for key, seen := range a.lastSeen {
-		if now.Sub(seen) > maxIdleTime || seen.Before(endOf(key.Account)) {
-			delete(a.lastSeen, key)
-			decrement(a.byAccount, key.Account)
-			decrement(a.byClient, clientOf(key))
+	for key, x := range a.admitted {
+		if now.Sub(x.lastSeen) <= maxIdleTime && !x.lastSeen.Before(endOf(key.Account)) {
+			continue
+		}
+		delete(a.admitted, key)
+		decrement(a.byAccount, key.Account)
+		decrement(a.byClient, clientOf(key))
+		if x.under != "" {
+			decrement(a.numWords, withSubject(key, x.under))
 		}
 	}
 }

@@ -1,11 +1,11 @@
 package keeper
 
-// The subject of a message may be the very thing for which it is erased, and a subject without an id is its own
-// pattern. So an erasure moves the earlier flows of that subject to flows.Other. It does so too for those that had
-// drops, because flows have no ids, and a dropped message may have been a copy of the erased one. [I-46]
+// The subject of a message may be the very thing for which it is erased. So an erasure leaves only the declared pattern
+// of the earlier flows that may have that subject. It does so too for those that had drops, because flows have no ids,
+// and a dropped message may have been a copy of the erased one. [I-46]
 //
-// A flow has the subject as it was published, and an erasure only a digest of the subject that was stored. So the flows
-// that a mapping, an import or a transform may have renamed on their way to the stream go too.
+// An erasure has only a digest of the subject that was stored. So that goes for each flow in which an id was folded,
+// and for those that a mapping, an import or a transform may have renamed on their way to the stream.
 
 import (
 	"slices"
@@ -94,7 +94,7 @@ func (x *erased) followBack(rules []flows.Path) []string {
 			if rule.To.Account != accounts[i] {
 				continue
 			}
-			if rule.From.Subject != rule.To.Subject || rule.Kind == "mapping" {
+			if rule.From.Subject != rule.To.Subject || rule.Kind == flows.PathMapping {
 				x.addRenamed(rule.From.Subject)
 			}
 			if !slices.Contains(accounts, rule.From.Account) {
@@ -108,7 +108,7 @@ func (x *erased) followBack(rules []flows.Path) []string {
 // covers reports whether f, a flow of an account in the step that begins at start, may name an erased message.
 func (x *erased) covers(f *flows.Flow, account string, start time.Time) bool {
 	if !subject.ValidLiteral(f.Subject) {
-		return false
+		return true
 	}
 	if x.subjects.Has(f.Subject, start) || (f.Dropped > 0 && account == x.account) {
 		return true
@@ -120,5 +120,14 @@ func (s step) erase(x *erased, account string) (_ step, isChanged bool) {
 	if s.start.After(x.subjects.Latest) {
 		return s, false
 	}
-	return s.hide(func(f *flows.Flow) bool { return x.covers(f, account, s.start) })
+	return s.change(func(f *flows.Flow) bool {
+		if !x.covers(f, account, s.start) {
+			return false
+		}
+		isItself := subject.ValidLiteral(f.Declared) && x.subjects.Has(f.Declared, s.start)
+		if isItself {
+			f.Declared = ""
+		}
+		return f.KeepDeclared() || isItself
+	})
 }

@@ -3,6 +3,7 @@ package keeper
 // The file is a log with a record for each step of an account. A record has the length and the CRC-32 of its body, in
 // four bytes each. The body has the cipher in one byte, and then, possibly encrypted: the start and the end in eight
 // bytes each, the account, and the data. When the file is full, it is replaced by one with the merged steps.
+// It has only declared patterns; see flows.Flow.KeepDeclared.
 
 import (
 	"encoding/binary"
@@ -41,8 +42,6 @@ type File struct {
 	Room func() int64
 	// Warn is told the first of a series of errors.
 	Warn func(error)
-	// Volatile has the subjects that must not be saved.
-	Volatile *flows.Volatile
 
 	dir       string
 	unlock    func() error // nil until the directory is in use
@@ -73,11 +72,12 @@ func (k *Keeper) SetFile(f *File, restores bool) {
 		k.kept[account] = slices.Concat(l, k.kept[account])
 		for _, s := range l[max(len(l)-restoredSteps, 0):] {
 			for _, flow := range s.decode().Flows {
-				k.admission.admit(flow.Key, s.start)
+				k.admission.admit(&flow, s.start)
 			}
 		}
 	}
 	k.fitLocked(maxBytes)
+	k.mustErase = !f.isCurrent && len(restored) > 0
 }
 
 // replaceFileLocked needs fileMu.
@@ -175,8 +175,9 @@ func parseRecords(data []byte, keys layout.KeyedFS) (restored map[string]steps, 
 			isCurrent = false
 			continue
 		}
+		s, hadWords := s.change((*flows.Flow).KeepDeclared) // 0.7.0 has written them
 		restored[account] = append(restored[account], s)
-		isCurrent = isCurrent && format.Cipher(body[0]) == keys.Cipher
+		isCurrent = isCurrent && !hadWords && format.Cipher(body[0]) == keys.Cipher
 	}
 	return restored, isCurrent && len(data) == 0, nil
 }
@@ -192,13 +193,10 @@ func parseStep(plain []byte) (account string, s step, ok bool) {
 	return string(name), s, ok && s.end.After(s.start) && s.end.Sub(s.start) <= flows.LongestStep
 }
 
-func encodeRecords(accounts map[string]steps, keys layout.KeyedFS, volatile *flows.Volatile) (data []byte, err error) {
+func encodeRecords(accounts map[string]steps, keys layout.KeyedFS) (data []byte, err error) {
 	for account, l := range accounts {
-		isVolatile := volatile.Matcher(account)
 		for _, s := range l {
-			if isVolatile != nil {
-				s, _ = s.hide(isVolatile)
-			}
+			s, _ = s.change((*flows.Flow).KeepDeclared)
 			plain := binary.LittleEndian.AppendUint64(nil, uint64(s.start.UnixNano()))
 			plain = binary.LittleEndian.AppendUint64(plain, uint64(s.end.UnixNano()))
 			plain = append(field.AppendText(plain, account), s.data...)
@@ -228,7 +226,7 @@ func (f *File) write(all, unsaved map[string]steps) error {
 	if room == 0 {
 		return fmt.Errorf("the disk is nearly full: %w", vfs.ErrNoSpace)
 	}
-	data, err := encodeRecords(unsaved, f.Disk, f.Volatile)
+	data, err := encodeRecords(unsaved, f.Disk)
 	if err != nil {
 		return err
 	}
@@ -263,7 +261,7 @@ func (f *File) replace(all map[string]steps) error {
 			return err
 		}
 	}
-	data, err := encodeRecords(all, f.Disk, f.Volatile)
+	data, err := encodeRecords(all, f.Disk)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -19,17 +20,25 @@ const (
 	maxBytes = 16 << 20
 	// flowBytes is about the memory that an admitted flow takes outside the steps.
 	flowBytes = 512
-	// MaxTotals is the number of flows past which Totals counts further ones as flows.Other.
-	MaxTotals = 1000
+	// expiriesPerAge is how often the steps that are too old are dropped within their longest age. Each time, the file
+	// is rewritten.
+	expiriesPerAge = 16
 )
 
 // Server is what a Keeper needs to know of its server.
 type Server struct {
 	Name string
-	// Take returns what has happened since its last call.
-	Take func() ([]flows.Sample, []flows.Mark)
-	// HasClients reports whether there are clients that count. Whatever else counts calls Keeper.Wake.
-	HasClients func() bool
+	// Take passes to add what has been counted since its last call, and returns the marks. It also reports whether it
+	// has to be called again even if nobody calls Keeper.Wake.
+	Take func(add func([]flows.Sample)) (marks []flows.Mark, isPending bool)
+	// MeterBytes returns the memory of what counts.
+	MeterBytes func() int
+	// ListPresent is core.Broker.ListPresentFlows.
+	ListPresent func() map[flows.Key]bool
+	// HasConsumer is core.Account.HasConsumer.
+	HasConsumer func(account, stream, consumer string) bool
+	// MaxAge returns how long the history is kept, or 0 if that has no limit.
+	MaxAge func() time.Duration
 	// IsConnected reports whether a connection of this server is open.
 	IsConnected func(cid uint64) bool
 	// EndOf returns the time up to which an account's past is to be forgotten, or the zero time.
@@ -45,11 +54,12 @@ type Keeper struct {
 	server  Server
 	started time.Time
 
-	timerMu    sync.Mutex // guards the fields below
-	openStart  time.Time  // of the step under way; zero while nothing happens
-	timer      *time.Timer
-	sweepTimer *time.Timer // nil unless a sweep is due
-	isClosed   bool
+	timerMu     sync.Mutex // guards the fields below
+	openStart   time.Time  // of the step under way; zero while nothing happens
+	timer       *time.Timer
+	sweepTimer  *time.Timer // nil unless a sweep is due
+	expiryTimer *time.Timer // for the oldest step; may be nil
+	isClosed    bool
 
 	mu          sync.Mutex // guards the fields below
 	open        map[string]*openStep
@@ -58,7 +68,7 @@ type Keeper struct {
 	admission   admission
 	conns       map[uint64]client // the open connections that have had a flow
 	numConns    map[client]int
-	totals      map[flows.Key]*flows.Counts
+	totals      totals
 	records     memlimit.Records
 	unsaved     map[string]steps
 	erasureMark uint64
@@ -82,7 +92,7 @@ func New(s Server) *Keeper {
 	k := &Keeper{
 		server: s, started: time.Now(), lastTake: time.Now(), admission: newAdmission(),
 		open: make(map[string]*openStep), kept: make(map[string]steps), unsaved: make(map[string]steps),
-		conns: make(map[uint64]client), numConns: make(map[client]int), totals: make(map[flows.Key]*flows.Counts),
+		conns: make(map[uint64]client), numConns: make(map[client]int), totals: make(totals),
 		work: make(map[string]*rate.Bucket),
 	}
 	k.records.Shed = func(keepBytes int64) {
@@ -130,12 +140,8 @@ func (k *Keeper) findOpenStep(now, ended time.Time) (start time.Time, isOver boo
 	return start, isOver
 }
 
-// Opened implements core.ConnObserver.
-func (k *Keeper) Opened(c *core.Conn) {
-	if c.Kind().IsClient() {
-		k.Wake()
-	}
-}
+// Opened implements core.ConnObserver. It does nothing.
+func (k *Keeper) Opened(*core.Conn) {}
 
 // LeftAccount implements core.ConnObserver. It does nothing.
 func (k *Keeper) LeftAccount(*core.Account) {}
@@ -157,19 +163,25 @@ func (k *Keeper) collect(ended time.Time) {
 	defer k.mu.Unlock()
 	now := time.Now()
 	start, isOver := k.findOpenStep(now, ended)
-	if k.server.HasClients() {
-		k.Wake()
-	}
-	k.forgetEndedLocked()
+	k.forgetEndedLocked(now)
 	var erasures []drops.Erasure
 	erasures, k.erasureMark = k.server.ListErasures(k.erasureMark) // first, so that the take has what they erase
-	samples, marks := k.server.Take()
-	for i := range samples {
-		// What was counted before the end of an account's history cannot be told from what came after.
-		if s := &samples[i]; !k.server.EndOf(s.Key.Account).After(k.lastTake) {
-			marks = k.addSampleLocked(s, start, now, marks)
+	k.totals.pruneIfFull(&k.server, now)
+	var appeared []flows.Mark
+	hasCounts := false
+	marks, isPending := k.server.Take(func(samples []flows.Sample) {
+		for i := range samples {
+			hasCounts = true
+			// What was counted before the end of an account's history cannot be told from what came after.
+			if s := &samples[i]; !k.server.EndOf(s.Key.Account).After(k.lastTake) {
+				appeared = k.addSampleLocked(s, start, now, appeared)
+			}
 		}
+	})
+	if hasCounts || isPending { // a fast client's messages are counted for a while without a call of Wake
+		k.Wake()
 	}
+	marks = append(marks, appeared...)
 	k.lastTake = now
 	for cid, c := range k.conns {
 		if k.server.IsConnected(cid) {
@@ -199,18 +211,19 @@ func (c client) newMark(kind string, now time.Time) flows.Mark {
 
 // addSampleLocked adds s to the step that begins at start. It appends a mark if the client is new.
 func (k *Keeper) addSampleLocked(s *flows.Sample, start, now time.Time, marks []flows.Mark) []flows.Mark {
-	key := k.admission.admit(s.Key, now)
 	if s.Instance.Server == "" {
 		s.Instance.Server = k.server.Name
 	}
-	if key.Client == flows.Other { // the name may be that of a user, which the key no longer says
+	f := s.Flow()
+	k.admission.admit(f, now)
+	if f.Client == flows.Other { // the name may be that of a user, which the key no longer says
 		s.Instance = flows.Instance{Name: flows.Other}
+		f.Instances[0].Instance = s.Instance
 	}
-	f := flows.Flow{Key: key, Counts: s.Counts, Instances: []flows.InstanceCounts{{Instance: s.Instance, Counts: s.Counts}}}
-	k.ensureOpenLocked(key.Account, start).AddFlow(&f)
-	k.addTotalLocked(key, &s.Counts)
+	k.ensureOpenLocked(f.Account, start).AddFlow(f)
+	k.totals.add(f, now)
 
-	cid, c := s.Instance.CID, clientOf(key)
+	cid, c := s.Instance.CID, clientOf(f.Key)
 	if _, isKnown := k.conns[cid]; isKnown || cid == 0 || c.name == "" || s.Instance.Server != k.server.Name {
 		return marks
 	}
@@ -230,41 +243,19 @@ func (k *Keeper) ensureOpenLocked(account string, start time.Time) *flows.Sum {
 	return &k.open[account].sum
 }
 
-// addTotalLocked leaves out what the monitoring port does not show.
-func (k *Keeper) addTotalLocked(key flows.Key, c *flows.Counts) {
-	if key.Role == flows.Send {
-		key.Subject = ""
-	}
-	if k.totals[key] == nil && len(k.totals) >= MaxTotals {
-		key = key.RestOfAccount()
-	}
-	if k.totals[key] == nil {
-		k.totals[key] = new(flows.Counts)
-	}
-	k.totals[key].Add(*c)
+// maxAge returns how long steps are kept, and how much earlier they may be dropped.
+func (k *Keeper) maxAge() (age, slack time.Duration) {
+	const longest = flows.Retention + flows.LongestStep
+	age = min(cmp.Or(k.server.MaxAge(), longest), longest)
+	return age, min(age/expiriesPerAge, flows.LongestStep)
 }
 
-// Totals returns what was counted since the Keeper was made, sorted, and without the subjects that were published to.
-func (k *Keeper) Totals() []flows.Flow {
-	k.Collect()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	list := make([]flows.Flow, len(k.totals))
-	for i, key := range slices.SortedFunc(maps.Keys(k.totals), flows.Key.Compare) {
-		list[i].Key = key
-		list[i].Counts.Add(*k.totals[key])
-	}
-	return list
-}
-
-// forgetEndedLocked keeps an account's past from the next tenant of its name.
-func (k *Keeper) forgetEndedLocked() {
+// forgetEndedLocked drops the steps that are too old, and keeps an account's past from the next tenant of its name.
+func (k *Keeper) forgetEndedLocked(now time.Time) {
+	age, slack := k.maxAge()
+	oldest := now.Add(slack - age).Truncate(slack)
 	for account, l := range k.kept {
-		end := k.server.EndOf(account)
-		if end.IsZero() {
-			continue
-		}
-		if rest := l.since(end); len(rest) < len(l) {
+		if rest := l.since(later(oldest, k.server.EndOf(account))); len(rest) < len(l) {
 			k.kept[account], k.mustErase = rest, true
 		}
 	}
@@ -290,12 +281,30 @@ func (k *Keeper) finishStepLocked(now time.Time) {
 	}
 	k.admission.expire(now, k.server.EndOf)
 	k.fitLocked(maxBytes)
+	k.scheduleExpiryLocked(now)
+}
+
+// scheduleExpiryLocked makes a server at rest drop its oldest step in time.
+func (k *Keeper) scheduleExpiryLocked(now time.Time) {
+	oldest := now
+	for _, l := range k.kept {
+		oldest = earlier(oldest, l[0].start)
+	}
+	age, _ := k.maxAge()
+	k.timerMu.Lock()
+	defer k.timerMu.Unlock()
+	if k.expiryTimer != nil {
+		k.expiryTimer.Stop()
+	}
+	if len(k.kept) > 0 && !k.isClosed {
+		k.expiryTimer = time.AfterFunc(oldest.Add(age).Sub(now), k.Sweep)
+	}
 }
 
 // fitLocked makes the Keeper fit into room, as far as its steps can give way.
 func (k *Keeper) fitLocked(room int) {
-	fixed := len(k.admission.lastSeen) * flowBytes
-	k.records.Set(int64(fixed + fit(k.kept, max(room-fixed, room/2), time.Now())))
+	fixed := len(k.admission.admitted) * flowBytes
+	k.records.Set(int64(k.server.MeterBytes() + fixed + fit(k.kept, max(room-fixed, room/2), time.Now())))
 }
 
 // Accounts returns the accounts that have steps.
@@ -309,7 +318,7 @@ func (k *Keeper) Accounts() []string {
 func (k *Keeper) Close() {
 	k.timerMu.Lock()
 	k.isClosed = true
-	for _, t := range []*time.Timer{k.timer, k.sweepTimer} {
+	for _, t := range []*time.Timer{k.timer, k.sweepTimer, k.expiryTimer} {
 		if t != nil {
 			t.Stop()
 		}

@@ -22,8 +22,9 @@ import (
 // fixture is a Keeper with a server that counts what the test tells it.
 type fixture struct {
 	*Keeper
-	t     *testing.T
-	rules map[string][]flows.Path
+	t      *testing.T
+	rules  map[string][]flows.Path
+	maxAge time.Duration
 
 	lock            sync.Mutex // guards the fields below
 	samples         []flows.Sample
@@ -36,15 +37,18 @@ type fixture struct {
 func start(t *testing.T, dir, key string) *fixture {
 	x := &fixture{t: t, room: 1 << 20}
 	x.Keeper = New(Server{
-		Name: "S", HasClients: func() bool { return false }, IsConnected: func(uint64) bool { return true },
-		EndOf:     func(string) (never time.Time) { return never },
-		ListRules: func(account string) []flows.Path { return x.rules[account] },
-		Take: func() (taken []flows.Sample, _ []flows.Mark) {
+		Name: "S", IsConnected: func(uint64) bool { return true }, MeterBytes: func() int { return 0 },
+		ListPresent: func() map[flows.Key]bool { return nil },
+		MaxAge:      func() time.Duration { return x.maxAge },
+		EndOf:       func(string) (never time.Time) { return never },
+		ListRules:   func(account string) []flows.Path { return x.rules[account] },
+		Take: func(add func([]flows.Sample)) ([]flows.Mark, bool) {
 			x.do(func() {
-				taken, x.samples = x.samples, nil
+				add(x.samples)
+				x.samples = nil
 				x.takes++
 			})
-			return taken, nil
+			return nil, false
 		},
 		ListErasures: func(uint64) (list []drops.Erasure, _ uint64) {
 			x.do(func() { list, x.erasures = x.erasures, nil })
@@ -60,8 +64,7 @@ func start(t *testing.T, dir, key string) *fixture {
 		disk.Cipher, disk.Key = format.ChaCha, []byte(key)
 	}
 	x.SetFile(&File{
-		Volatile: new(flows.Volatile),
-		Disk:     disk, Dir: func() string { return dir }, Warn: func(error) { x.do(func() { x.warnings++ }) },
+		Disk: disk, Dir: func() string { return dir }, Warn: func(error) { x.do(func() { x.warnings++ }) },
 		Room: func() (n int64) {
 			x.do(func() { n = x.room })
 			return n
@@ -76,8 +79,17 @@ func (x *fixture) do(f func()) {
 	f()
 }
 
+// count counts a message on a subject that is its own declared pattern.
 func (x *fixture) count(account, client, subject string) {
-	s := flows.Sample{Key: flows.Key{Account: account, Role: flows.Send, Client: client, Subject: subject}, Counts: flows.Counts{Messages: 1}}
+	x.countUnder(subject, account, client, subject)
+}
+
+func (x *fixture) countUnder(declared, account, client, subject string) {
+	key := flows.Key{Account: account, Role: flows.Send, Client: client, Subject: subject}
+	x.add(flows.Sample{Key: key, Counts: flows.Counts{Messages: 1}, Pattern: flows.Pattern{Declared: declared}})
+}
+
+func (x *fixture) add(s flows.Sample) {
 	x.do(func() { x.samples = append(x.samples, s) })
 	x.Wake()
 }
@@ -134,7 +146,7 @@ func TestIdleKeeperTakesNothing(t *testing.T) {
 		x.count("A", "shop", "news")
 		pass(time.Hour)
 		x.do(func() {
-			if x.takes != 1 {
+			if x.takes != 2 { // the second finds nothing
 				t.Errorf("%d takes", x.takes)
 			}
 		})
@@ -172,7 +184,7 @@ func TestFloodDisplacesNothing(t *testing.T) {
 			t.Errorf("got %d, %d and %d", got["shop news"], got["late news"], got["subjects "+flows.Other])
 		}
 		x.expectTotal(time.Time{}, 3003+2*maxServerFlows)
-		if n := len(x.Totals()); n > MaxTotals+20 {
+		if n := len(x.Totals()); n > MaxTotals+13*(minAccountTotals+1) {
 			t.Errorf("%d totals", n)
 		}
 	})
@@ -278,8 +290,9 @@ func TestErasureRemovesOnlyItsSubject(t *testing.T) {
 		x := start(t, dir, "")
 		for range 2 {
 			pass(flows.Step)
-			x.count("A", "shop", "users.jane")
-			x.count("A", "shop", "users.john")
+			x.countUnder("users.>", "A", "shop", "users.jane")
+			x.countUnder("users.>", "A", "shop", "users.jane.*")
+			x.countUnder("users.>", "A", "shop", "users.john")
 		}
 		x.do(func() { x.erasures = []drops.Erasure{drops.NewErasure("A", "S", 1, "users.jane", "")} })
 		x.Sweep()
@@ -287,7 +300,7 @@ func TestErasureRemovesOnlyItsSubject(t *testing.T) {
 		if bytes.Contains(testutil.Must(os.ReadFile(filepath.Join(dir, fileName))), []byte("jane")) {
 			t.Error("the file has the subject")
 		}
-		if got := x.messages(flows.Query{}); got["A shop users.john"] != 2 || got["A shop "+flows.Other] != 2 || got[""] != 4 {
+		if got := x.messages(flows.Query{}); got["A shop users.john"] != 2 || got["A shop users.>"] != 4 || got[""] != 6 {
 			t.Errorf("got %v", got)
 		}
 	})
@@ -310,7 +323,7 @@ func TestErasureRemovesSubjectsFromBeforeARenaming(t *testing.T) {
 			{"A", "news"}: true, {"B", "users.john"}: true, {"D", "old.jane"}: true, {"D", "users.jane"}: true,
 		}
 		for f := range staysByFlow {
-			x.count(f[0], "shop", f[1])
+			x.countUnder("", f[0], "shop", f[1])
 		}
 		erasure := drops.NewErasure("A", "S", 1, "users.jane", "")
 		erasure.Transformed = "new.*"
@@ -326,18 +339,89 @@ func TestErasureRemovesSubjectsFromBeforeARenaming(t *testing.T) {
 	})
 }
 
+func TestFileHasOnlyDeclaredPatterns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		x := start(t, dir, "")
+		x.countUnder("chat.>", "A", "web", "chat.jane")
+		x.countUnder("", "A", "web", "mail.jane")
+		pass(flows.Step)
+		if got := x.messages(flows.Query{}); got["A web chat.jane"] != 1 || got["A web mail.jane"] != 1 {
+			t.Errorf("got %v", got)
+		}
+		x.Close()
+		expectInFile(t, dir, "jane", false)
+		if got := start(t, dir, "").messages(flows.Query{}); got["A web chat.>"] != 1 || got["A web "+flows.Other] != 1 {
+			t.Errorf("after a restart, got %v", got)
+		}
+	})
+}
+
+func expectInFile(t *testing.T, dir, text string, want bool) {
+	t.Helper()
+	if got := bytes.Contains(testutil.Must(os.ReadFile(filepath.Join(dir, fileName))), []byte(text)); got != want {
+		t.Errorf("the file has %q: %v", text, got)
+	}
+}
+
+func TestStepsOfServerAtRestEndWithTheHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, began := t.TempDir(), time.Now()
+		x := start(t, dir, "")
+		x.maxAge = time.Hour
+		x.count("A", "early", "news")
+		pass(30 * time.Minute)
+		x.count("A", "late", "news")
+		pass(25 * time.Minute)
+		x.expectTotal(began, 2)
+		pass(5*time.Minute + flows.Step)
+		expectInFile(t, dir, "early", false)
+		expectInFile(t, dir, "late", true)
+		pass(30 * time.Minute)
+		expectInFile(t, dir, "late", false)
+		x.expectTotal(began, 0)
+	})
+}
+
+// Each connection of the client has had only one subject.
+func TestWordsOfManyConnectionsFold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := start(t, "", "")
+		for i := range 1000 {
+			x.countUnder("shop.>", "A", "job", fmt.Sprint("shop.w", i))
+		}
+		pass(flows.Step)
+		if got := x.messages(flows.Query{}); len(got) != flows.MaxWords+2 || got["A job shop.>"] != 1000-flows.MaxWords {
+			t.Errorf("got %v", got)
+		}
+	})
+}
+
+func TestHealthyFloodLeavesRoomForDrops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := start(t, "", "")
+		for i := range 2 * maxAccountFlows {
+			x.count("A", fmt.Sprint("app", i%5), fmt.Sprint("s", i))
+		}
+		x.add(flows.Sample{Key: flows.Key{Account: "A", Role: flows.Send, Client: "app1", Subject: "typo"}, Counts: flows.Counts{Messages: 1, Dropped: 1}})
+		if got := x.messages(flows.Query{})["A app1 typo"]; got != 1 {
+			t.Errorf("got %d", got)
+		}
+	})
+}
+
 func FuzzParseRecords(f *testing.F) {
 	var sum flows.Sum
 	sum.AddFlow(&flows.Flow{Key: flows.Key{Account: "A", Role: flows.Send, Subject: "news"}, Counts: flows.Counts{Messages: 1}})
 	at := time.Unix(1e9, 0)
 	s := newStep(at, at.Add(flows.Step), &sum)
-	f.Add(testutil.Must(encodeRecords(map[string]steps{"A": {s, s}}, layout.KeyedFS{}, new(flows.Volatile))))
+	f.Add(testutil.Must(encodeRecords(map[string]steps{"A": {s, s}}, layout.KeyedFS{})))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if _, s, ok := parseStep(data); ok { // the checksum keeps most changes from getting this far
 			s.decode()
 		}
 		restored, _, _ := parseRecords(data, layout.KeyedFS{})
-		again, isCurrent, err := parseRecords(testutil.Must(encodeRecords(restored, layout.KeyedFS{}, new(flows.Volatile))), layout.KeyedFS{})
+		again, isCurrent, err := parseRecords(testutil.Must(encodeRecords(restored, layout.KeyedFS{})), layout.KeyedFS{})
 		for account, l := range restored {
 			isSame := slices.EqualFunc(l, again[account], func(a, b step) bool { return a.start.Equal(b.start) && bytes.Equal(a.data, b.data) })
 			if err != nil || !isCurrent || !isSame {

@@ -20,17 +20,17 @@ func ListPaths(acc *core.Account, streams []*api.StreamConfig, domain string) (p
 	}
 	for _, im := range acc.ServiceImports() {
 		if !im.From.IsSystem() || !strings.HasPrefix(im.Subject, "$") { // the servers add these to each account
-			paths = append(paths, flows.Path{Kind: "import", From: subjectIn(acc, im.Local), To: subjectIn(im.From, im.Subject)})
+			paths = append(paths, flows.Path{Kind: flows.PathImport, From: subjectIn(acc, im.Local), To: subjectIn(im.From, im.Subject)})
 		}
 	}
 	for _, im := range acc.StreamImports() {
-		paths = append(paths, flows.Path{Kind: "import", From: subjectIn(im.From, im.Subject), To: subjectIn(acc, im.Local)})
+		paths = append(paths, flows.Path{Kind: flows.PathImport, From: subjectIn(im.From, im.Subject), To: subjectIn(acc, im.Local)})
 	}
 	if mappings := acc.Mappings(); mappings != nil {
 		for _, m := range mappings.List() {
-			if !strings.HasPrefix(m.Source, "$JS.") {
+			if !isForJetStreamAPI(m) {
 				for _, to := range destinationsOf(m) {
-					paths = append(paths, flows.Path{Kind: "mapping", From: subjectIn(acc, m.Source), To: subjectIn(acc, to)})
+					paths = append(paths, flows.Path{Kind: flows.PathMapping, From: subjectIn(acc, m.Source), To: subjectIn(acc, to)})
 				}
 			}
 		}
@@ -44,19 +44,30 @@ func ListPaths(acc *core.Account, streams []*api.StreamConfig, domain string) (p
 		}
 		own := flows.Place{Account: acc.Name(), Stream: c.Name}
 		for _, s := range c.Subjects {
-			add("stream", subjectIn(acc, s), own)
+			add(flows.PathStream, subjectIn(acc, s), own)
+			for _, im := range acc.StreamImports() {
+				if remote, ok := im.RemoteSubject(s); ok {
+					add(flows.PathStream, subjectIn(im.From, remote), own)
+				}
+			}
 		}
 		if c.Mirror != nil {
-			add("mirror", findOrigin(acc, c.Mirror), own)
+			add(flows.PathMirror, findOrigin(acc, c.Mirror), own)
 		}
 		for _, source := range c.Sources {
-			add("source", findOrigin(acc, source), own)
+			add(flows.PathSource, findOrigin(acc, source), own)
 		}
 		if c.RePublish != nil {
-			add("republish", own, subjectIn(acc, cmp.Or(c.RePublish.Destination, ">")))
+			add(flows.PathRepublish, own, subjectIn(acc, cmp.Or(c.RePublish.Destination, ">")))
 		}
 	}
 	return paths
+}
+
+// isForJetStreamAPI reports whether a mapping only adds or removes the prefix of a JetStream domain.
+func isForJetStreamAPI(m subject.Mapping) bool {
+	addsPrefix := func(d subject.MappingDest) bool { return string(flows.TrimAPIPrefix([]byte(d.Subject))) == m.Source }
+	return strings.HasPrefix(m.Source, "$JS.") || (strings.HasPrefix(m.Source, "$") && slices.ContainsFunc(m.Dests, addsPrefix))
 }
 
 // destinationsOf returns the subjects that a mapping leads to. Its source is one of them if some messages keep it.

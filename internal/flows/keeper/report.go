@@ -86,8 +86,11 @@ func (b *reportBuilder) addStep(s step) {
 	var sent flows.Counts
 	for i := range r.Flows {
 		f := &r.Flows[i]
-		if f.Role == flows.Send {
+		if f.Role == flows.Send && !f.IsOfStream() {
 			sent.Add(f.Counts)
+		}
+		if q.Detail != nil && q.IsFolded && f.MayFold() && f.Declared == q.Detail.Subject {
+			f.Subject = f.Declared
 		}
 		if q.Detail != nil && f.Key != *q.Detail {
 			continue
@@ -136,6 +139,7 @@ func scale(c flows.Counts, share float64) flows.Counts {
 	for _, n := range [...]*uint64{&c.Messages, &c.Bytes, &c.Dropped, &c.Requests, &c.Errors, &c.Ignored} {
 		*n = uint64(math.Round(float64(*n) * share))
 	}
+	c.BacklogGrowth = int64(float64(c.BacklogGrowth) * share)
 	c.Sampled = true
 	return c
 }

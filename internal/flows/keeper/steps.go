@@ -29,13 +29,11 @@ func (s step) decode() *flows.Report {
 	return r
 }
 
-// hide returns a step in which the matching flows count as flows.Other.
-func (s step) hide(matches func(*flows.Flow) bool) (_ step, isChanged bool) {
+// change returns the step that results if edit is applied to each flow. edit reports whether it has changed anything.
+func (s step) change(edit func(*flows.Flow) bool) (_ step, isChanged bool) {
 	r := s.decode()
 	for i := range r.Flows {
-		if f := &r.Flows[i]; matches(f) {
-			f.Key, isChanged = f.RestOfClient(), true
-		}
+		isChanged = edit(&r.Flows[i]) || isChanged
 	}
 	if !isChanged {
 		return s, false
@@ -65,9 +63,8 @@ func (l steps) since(t time.Time) steps {
 	return slices.DeleteFunc(slices.Clone(l), isEarlier)
 }
 
-// age merges the steps that are old enough for a longer one, and drops those that are too old.
+// age merges the steps that are old enough for a longer one.
 func (l steps) age(now time.Time) steps {
-	l = l.since(now.Add(-flows.Retention).Truncate(flows.LongestStep))
 	for i := 0; i < len(l)-1; i++ {
 		length := flows.StepAt(now.Sub(l[i].start))
 		if length == flows.Step {

@@ -2,26 +2,22 @@ package meter
 
 import (
 	"sync"
-	"sync/atomic"
 
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/flows"
 )
 
-// The limits of an account on one server. Each account has its own, so that none can take the room of another.
+// The limits on what an account's closed connections have counted.
 const (
-	maxAccountFlows   = 20_000 // on all connections, of about 300 bytes each
-	maxAccountBuckets = 32_768 // of Requests, of 272 bytes each
-
-	maxDepartedSamples = 256  // of closed connections, with their instances
-	maxDepartedFlows   = 2000 // of closed connections, without
+	maxDepartedSamples = 256  // with their instances
+	maxDepartedFlows   = 2000 // without
 )
 
-// Account has the budget of an account's meters, and what its closed connections have counted. The zero value is
-// ready, and it is safe for concurrent use.
+// Account has an account's share of the budget, and what its closed connections have counted. It is safe for concurrent
+// use.
 type Account struct {
-	numFlows, numBuckets atomic.Int32
-	lacksMemory          atomic.Bool
+	budget         *Budget
+	flows, buckets share
 
 	mu       sync.Mutex // guards the fields below
 	samples  []flows.Sample
@@ -31,21 +27,24 @@ type Account struct {
 // departedFlow keeps the place of a flow whose clients come and go, and has the counts that Account.samples has no room
 // for.
 type departedFlow struct {
-	counts    flows.Counts
-	hasCounts bool
-	usedAt    mono.Time
+	sample *flows.Sample // nil if there are none
+	usedAt mono.Time
 }
 
-// SetLacksMemory sets whether the server is short of memory. The meters then grow only by what each gets for free. They
-// cannot ask for themselves, because the answer may wait for a garbage collection.
-func (a *Account) SetLacksMemory(lacks bool) { a.lacksMemory.Store(lacks) }
+// Init must precede all other use.
+func (a *Account) Init(b *Budget) {
+	a.budget = b
+	a.flows.all, a.flows.limit = &b.flows, maxFlowBytes
+	a.buckets.all, a.buckets.limit = &b.buckets, maxBucketBytes
+}
 
-func (a *Account) hasRoomForFlow() bool {
-	return a.numFlows.Load() < maxAccountFlows && !a.lacksMemory.Load()
+// hasRoomForFlows reports whether flows may take n more bytes.
+func (a *Account) hasRoomForFlows(n int, hasFailures bool) bool {
+	return a.flows.hasRoom(n, flows.WithReserve(a.flows.capacity(), hasFailures)) && !a.budget.lacksMemory.Load()
 }
 
 func (a *Account) hasRoomForBuckets(n int) bool {
-	return int(a.numBuckets.Load())+n <= maxAccountBuckets && !a.lacksMemory.Load()
+	return a.buckets.hasRoom(n*bucketBytes, a.buckets.capacity()) && !a.budget.lacksMemory.Load()
 }
 
 // Keep keeps the last samples of a connection until the next Take.
@@ -53,25 +52,36 @@ func (a *Account) Keep(samples []flows.Sample, now mono.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, s := range samples {
-		if a.departed[s.Key] == nil && len(a.departed) >= maxDepartedFlows {
-			s.Key = flows.Key{Account: s.Key.Account, Role: s.Key.Role, Client: flows.Other, Subject: flows.Other}
-		}
-		f := a.departed[s.Key]
-		if f == nil {
-			if a.departed == nil {
-				a.departed = make(map[flows.Key]*departedFlow)
-			}
-			f = new(departedFlow)
-			a.departed[s.Key] = f
-		}
+		f := a.ensureDepartedLocked(&s)
 		f.usedAt = now
-		if len(a.samples) < maxDepartedSamples {
+		switch {
+		case len(a.samples) < maxDepartedSamples && a.hasRoomForFlows(flowBytes, false):
 			a.samples = append(a.samples, s)
-			continue
+			a.flows.add(flowBytes)
+		case f.sample == nil:
+			s.Instance = flows.Instance{}
+			f.sample = &s
+		default:
+			f.sample.Add(&s)
 		}
-		f.counts.Add(s.Counts)
-		f.hasCounts = true
 	}
+}
+
+// ensureDepartedLocked returns the place for s. If there is no room, it gives s a coarser key.
+func (a *Account) ensureDepartedLocked(s *flows.Sample) *departedFlow {
+	hasFailures := s.Counts.HasFailures()
+	isFull := len(a.departed) >= flows.WithReserve(maxDepartedFlows, hasFailures) || !a.hasRoomForFlows(flowBytes, hasFailures)
+	if a.departed[s.Key] == nil && isFull && len(a.departed) >= freeFlows {
+		s.Key, s.Pattern = s.Key.RestOfAccount(), flows.Pattern{}
+	}
+	if a.departed == nil {
+		a.departed = make(map[flows.Key]*departedFlow)
+	}
+	if a.departed[s.Key] == nil {
+		a.departed[s.Key] = new(departedFlow)
+		a.flows.add(flowBytes)
+	}
+	return a.departed[s.Key]
 }
 
 // Take appends what has been kept to samples, and forgets it.
@@ -79,13 +89,15 @@ func (a *Account) Take(samples []flows.Sample, now mono.Time) []flows.Sample {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	samples = append(samples, a.samples...)
+	a.flows.add(-flowBytes * len(a.samples))
 	a.samples = nil
 	for key, f := range a.departed {
-		if f.hasCounts {
-			samples = append(samples, flows.Sample{Key: key, Counts: f.counts})
-			f.counts, f.hasCounts = flows.Counts{}, false
+		if f.sample != nil {
+			samples = append(samples, *f.sample)
+			f.sample = nil
 		} else if now.Sub(f.usedAt) > maxIdleTime {
 			delete(a.departed, key)
+			a.flows.add(-flowBytes)
 		}
 	}
 	return samples

@@ -1,7 +1,6 @@
 package meter
 
 import (
-	"bytes"
 	"strings"
 	"time"
 
@@ -12,129 +11,116 @@ import (
 const (
 	// maxFlows limits the flows of one role on a connection.
 	maxFlows = 256
-	// freeFlows is how many of them do not depend on the account's budget, so that a flood leaves room for newcomers.
+	// freeFlows is how many of them do not depend on the budget, so that a flood leaves room for newcomers.
 	freeFlows = 4
 	// maxIdleTime is how long a flow keeps its place without a message. It is longer than maxRequestAge.
 	maxIdleTime = 5 * time.Minute
 )
 
-// Flow has the counts of one flow on one connection.
-type Flow struct {
-	isRetired bool
-	counts    flows.Counts // since the last Take
-
-	usedAt  mono.Time     // the last Take that found any counts
-	slowest time.Duration // of the responses that have been added to counts.Took
-
-	// The latest responses that took the same time, as those of one batch do. They are not in counts.Took yet.
-	lastTime time.Duration
-	numTimes uint64
-
-	isSent       bool // its role is flows.Send
-	hasQueue     bool
-	hasResponded bool
-	isListener   bool // it has let a request pass, and has never responded to one
-}
-
-// IsLive reports whether f, which may be nil, still counts. Otherwise its holder has to ask the Meter again.
-func (f *Flow) IsLive() bool { return f != nil && !f.isRetired }
-
-// Count counts messages and their total size.
-func (f *Flow) Count(msgs, size int) {
-	f.counts.Messages += uint64(msgs)
-	f.counts.Bytes += uint64(size)
-}
-
-// CountDropped records that some of the messages were dropped.
-func (f *Flow) CountDropped(msgs int) { f.counts.Dropped += uint64(msgs) }
-
-// CountRequest records that one of the messages awaits a response.
-func (f *Flow) CountRequest() { f.counts.Requests++ }
-
-// CountUndelivered records that one of the requests was dropped.
-func (f *Flow) CountUndelivered() {
-	f.counts.Dropped++
-	f.counts.Errors++
-}
-
-func (f *Flow) countTime(d time.Duration) {
-	if d != f.lastTime {
-		f.commitTimes()
-		f.lastTime = d
-	}
-	f.numTimes++
-}
-
-func (f *Flow) commitTimes() {
-	if f.numTimes > 0 {
-		f.counts.Took.Observe(f.lastTime, f.numTimes)
-		f.slowest, f.numTimes = max(f.slowest, f.lastTime), 0
-	}
-}
-
 // Meter has the flows of one connection.
 type Meter struct {
-	account        *Account
-	sent, received table
-	isSampled      bool // since the last Take
+	account                  *Account
+	sent, received, consumed table
 
-	// The result of the last call of Sent, because most clients repeat their subjects.
-	lastSubject []byte
-	lastFlow    *Flow
+	// Since the last Take.
+	isSampled, isAwake bool
+
+	lastSent     lastSent
+	lastConsumed lastConsumed
+	// ephemeralStreams has a bit for each stream, by a hash of its name, on which the client has created an ephemeral
+	// consumer.
+	ephemeralStreams uint64
 }
 
-// table has the flows of one role, by pattern. A line feed and the queue follow the pattern if there is one.
+// table has the flows of one role, by name. A name is a pattern, or a stream. A line feed and the queue or the consumer
+// follow if there is one.
 type table map[string]*Flow
 
-// New returns a Meter that takes its memory from the account's budget, until Close.
+// New returns a Meter that takes its memory from the account's share of the budget, until Close.
 func New(a *Account) *Meter { return &Meter{account: a} }
 
-// SentAgain is a fast Sent for the same subject as in its last call, and returns nil for any other. m may be nil.
-func (m *Meter) SentAgain(subject []byte) *Flow {
-	if m != nil && m.lastFlow.IsLive() && bytes.Equal(subject, m.lastSubject) {
-		return m.lastFlow
-	}
-	return nil
+// Subscription is a subscription that matches a message, on any server.
+type Subscription struct {
+	Account        string // empty for that of the meter
+	Subject, Queue string
+	IsConfigured   bool // it is that of a stream or an import
 }
 
-// Sent returns the flow of the messages that the client publishes to subject.
-func (m *Meter) Sent(subject []byte) *Flow {
-	var buf [flows.MaxPatternBytes]byte
-	f := m.ensure(&m.sent, flows.AppendPattern(buf[:0], subject))
-	f.isSent = true
-	if len(subject) <= flows.MaxPatternBytes {
-		m.lastSubject, m.lastFlow = append(m.lastSubject[:0], subject...), f
+// Received returns the flow of a client's subscription to subj, which is getting a message. It has matched the message
+// as s, which differs for a stream import. The subscription may keep the flow until its step changes.
+func (m *Meter) Received(subj string, s *Subscription) *Flow {
+	var buf [2 * flows.MaxPatternBytes]byte
+	name := flows.AppendPattern(buf[:0], []byte(subj))
+	patternBytes := len(name)
+	if s.Queue != "" {
+		name = flows.AppendName(append(name, '\n'), s.Queue)
+	}
+	f := m.ensure(&m.received, name, false)
+	f.hasQueue = s.Queue != "" && f.name != flows.Other
+	if f.name != flows.Other && flows.IsKept(subj, s.Queue) {
+		f.pattern.Declared = f.name[:patternBytes]
+	}
+	if i := f.ensureSubscription(s); i >= 0 {
+		f.interest[i].Messages = 1
 	}
 	return f
 }
 
-// Received returns the flow of a subscription, which should keep it.
-func (m *Meter) Received(subject, queue string) *Flow {
-	var buf [flows.MaxPatternBytes]byte
-	name := flows.AppendPattern(buf[:0], []byte(subject))
-	if queue != "" {
-		name = append(append(name, '\n'), flows.FoldName(queue)...)
+// Key returns the subject and the queue of f, which is from Meter.Received.
+func (f *Flow) Key() flows.Key { return keyOfName(flows.Receive, f.name) }
+
+func keyOfName(role flows.Role, name string) flows.Key {
+	first, second, _ := strings.Cut(strings.ToValidUTF8(name, ""), "\n")
+	switch {
+	case name == flows.Other:
+		return flows.Key{Role: role}.RestOfClient()
+	case role == flows.Consume:
+		return flows.Key{Role: role, Stream: first, Consumer: second}
 	}
-	return m.ensure(&m.received, name)
+	return flows.Key{Role: role, Subject: first, Queue: second}
+}
+
+// find returns the named flow, or nil.
+func (m *Meter) find(t table, name []byte) *Flow {
+	m.wake()
+	return t[string(name)]
+}
+
+func (m *Meter) wake() {
+	if wake := m.account.budget.Wake; !m.isAwake && wake != nil {
+		wake()
+	}
+	m.isAwake = true
 }
 
 // ensure returns the named flow, or that of all others if there is no room for it.
-func (m *Meter) ensure(t *table, name []byte) *Flow {
-	if f := (*t)[string(name)]; f != nil {
+func (m *Meter) ensure(t *table, name []byte, hasFailures bool) *Flow {
+	if f := m.find(*t, name); f != nil {
 		return f
 	}
+	if m.hasRoom(*t, hasFailures) {
+		return m.add(t, string(name))
+	}
+	if f := (*t)[flows.Other]; f != nil {
+		return f
+	}
+	return m.add(t, flows.Other)
+}
+
+func (m *Meter) hasRoom(t table, hasFailures bool) bool {
+	isFree := len(t) < freeFlows || (hasFailures && len(t) < 2*freeFlows)
+	return isFree || (len(t) < flows.WithReserve(maxFlows, hasFailures) && m.account.hasRoomForFlows(flowBytes, hasFailures))
+}
+
+func (m *Meter) add(t *table, name string) *Flow {
 	if *t == nil {
 		*t = make(table)
 	}
-	key := flows.Other
-	if len(*t) < freeFlows || (len(*t) < maxFlows && m.account.hasRoomForFlow()) {
-		key = string(name)
-	} else if f := (*t)[key]; f != nil {
-		return f
+	f := &Flow{step: 1, name: name, account: m.account, isSent: t == &m.sent}
+	if len(*t) >= freeFlows {
+		f.charge(flowBytes)
 	}
-	f := &Flow{hasQueue: strings.Contains(key, "\n")}
-	(*t)[key] = f
-	m.account.numFlows.Add(1)
+	(*t)[name] = f
 	return f
 }
 
@@ -148,7 +134,7 @@ func (m *Meter) CountUnread(msgs int) {
 		}
 	}
 	if busiest != nil {
-		busiest.CountDropped(msgs)
+		busiest.CountLost(msgs)
 		busiest.counts.Sampled = busiest.counts.Sampled || len(m.received) > 1
 	}
 }
@@ -158,7 +144,9 @@ func (m *Meter) CountUnread(msgs int) {
 func (m *Meter) Take(samples []flows.Sample, now mono.Time) []flows.Sample {
 	samples = m.take(samples, m.sent, flows.Send, now)
 	samples = m.take(samples, m.received, flows.Receive, now)
-	m.isSampled = false
+	samples = m.take(samples, m.consumed, flows.Consume, now)
+	m.isSampled, m.isAwake = false, false
+	m.lastSent.flow, m.lastConsumed.flow = nil, nil // so that the next message wakes the server
 	return samples
 }
 
@@ -167,32 +155,33 @@ func (m *Meter) take(samples []flows.Sample, t table, role flows.Role, now mono.
 		f.commitTimes()
 		c := &f.counts
 		if c.Messages+c.Dropped+c.Errors+c.Ignored == 0 && len(c.Took.Counts) == 0 {
-			if now.Sub(f.usedAt) > maxIdleTime {
-				m.retire(t, name)
+			if now.Sub(f.usedAt) > maxIdleTime && !f.deliveries.areAwaited(now) {
+				t.retire(name)
 			}
 			continue
 		}
 		if m.isSampled && f.isSent && c.Messages > c.Requests { // the subjects of requests are never sampled
 			c.Sampled = true
 		}
-		subject, queue, _ := strings.Cut(name, "\n")
-		samples = append(samples, flows.Sample{Key: flows.Key{Role: role, Subject: subject, Queue: queue}, Counts: *c})
+		samples = append(samples, flows.Sample{Key: keyOfName(role, name), Counts: *c, Pattern: f.pattern, Interest: f.takeInterest()})
 		f.counts, f.usedAt = flows.Counts{}, now
+		f.step = f.step%(NoStep-1) + 1
 	}
 	return samples
 }
 
-func (m *Meter) retire(t table, name string) {
-	*t[name] = Flow{isRetired: true}
+func (t table) retire(name string) {
+	f := t[name]
+	f.charge(-f.size)
+	*f = Flow{name: name}
 	delete(t, name)
-	m.account.numFlows.Add(-1)
 }
 
 // Close retires all flows, and discards what has not been taken.
 func (m *Meter) Close() {
-	for _, t := range []table{m.sent, m.received} {
+	for _, t := range []table{m.sent, m.received, m.consumed} {
 		for name := range t {
-			m.retire(t, name)
+			t.retire(name)
 		}
 	}
 }

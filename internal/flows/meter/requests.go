@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// freeBuckets is the size up to which a table grows for any request, and without the account's budget.
+	// freeBuckets is the size up to which a table grows for any request, and without the budget.
 	freeBuckets = 16
 	maxBuckets  = 1024
 
@@ -162,12 +162,12 @@ func (r *Requests) resize(size int, payer *Account) {
 
 func (r *Requests) setBuckets(buckets []bucket, payer *Account) {
 	if r.payer != nil {
-		r.payer.numBuckets.Add(-int32(len(r.buckets)))
+		r.payer.buckets.add(-bucketBytes * len(r.buckets))
 	}
 	r.buckets, r.payer = buckets, nil
 	if len(buckets) > freeBuckets {
 		r.payer = payer
-		payer.numBuckets.Add(int32(len(buckets)))
+		payer.buckets.add(bucketBytes * len(buckets))
 	}
 }
 
@@ -183,23 +183,31 @@ func (r *Requests) open(yield func(uint64, *request) bool) {
 	}
 }
 
-// Answer records n messages on subject as responses. It reports whether subject is a reply subject, and whether its
-// request was still open.
-func (r *Requests) Answer(subject []byte, d Direction, n int, now mono.Time, isError bool) (isReply, wasOpen bool) {
-	if u := &r.untimed[d&1]; r.numOpen[d&1] == 0 && u.mayHave(subject) {
-		u.settle(n, isError)
-		return true, true
-	}
-	return r.lookUpAndAnswer(subject, d, n, now, isError)
+// Response describes messages that may be responses.
+type Response struct {
+	Count     int
+	IsError   bool
+	IsRequest bool   // it has a reply subject of its own, so only the table can show that it is a response
+	Stream    []byte // that has stored the request, or nil
 }
 
-func (r *Requests) lookUpAndAnswer(subject []byte, d Direction, n int, now mono.Time, isError bool) (isReply, wasOpen bool) {
+// Answer records the messages x on subject as responses. It reports whether subject is a reply subject, and whether its
+// request was still open.
+func (r *Requests) Answer(subject []byte, d Direction, x *Response, now mono.Time) (isReply, wasOpen bool) {
+	if u := &r.untimed[d&1]; r.numOpen[d&1] == 0 && u.mayHave(subject) && !x.IsRequest {
+		u.settle(x)
+		return true, true
+	}
+	return r.lookUpAndAnswer(subject, d, x, now)
+}
+
+func (r *Requests) lookUpAndAnswer(subject []byte, d Direction, x *Response, now mono.Time) (isReply, wasOpen bool) {
 	u := &r.untimed[d&1]
 	b, i := r.find(subject, d)
 	if i < 0 {
-		mayBeUntimed := u.mayHave(subject)
+		mayBeUntimed := u.mayHave(subject) && !x.IsRequest
 		if mayBeUntimed {
-			u.settle(n, isError)
+			u.settle(x)
 		}
 		return mayBeUntimed, mayBeUntimed
 	}
@@ -214,12 +222,15 @@ func (r *Requests) lookUpAndAnswer(subject []byte, d Direction, n int, now mono.
 		if !q.isShared {
 			f.countTime(now.Sub(q.at))
 		}
-		if isError && !q.isOverdue {
+		if x.IsError && !q.isOverdue {
 			f.counts.Errors++
+		}
+		if x.Stream != nil {
+			f.CountStream(x.Stream)
 		}
 	}
 	q.at = now
-	b.settle(i, n)
+	b.settle(i, x.Count)
 	return true, true
 }
 
@@ -239,7 +250,7 @@ func (r *Requests) Forget(reply []byte) {
 		b.settle(i, 1)
 		r.numOpen[Sent]--
 	} else if u := &r.untimed[Sent]; u.mayHave(reply) {
-		u.settle(1, false)
+		u.settle(&Response{Count: 1})
 	}
 }
 
@@ -289,8 +300,9 @@ func (q *request) giveUp() {
 	}
 }
 
-// Expire counts the requests that are overdue as errors, forgets the old ones, and gives up spare memory.
-func (r *Requests) Expire(now mono.Time) {
+// Expire counts the requests that are overdue as errors, forgets the old ones, and gives up spare memory. It reports
+// whether a later call has more to do.
+func (r *Requests) Expire(now mono.Time) (isPending bool) {
 	r.untimed[Sent].expire(now)
 	r.untimed[Received].expire(now)
 	r.numOpen = [2]uint64{}
@@ -316,6 +328,7 @@ func (r *Requests) Expire(now mono.Time) {
 	} else if len(r.buckets) > freeBuckets && numOpen < len(r.buckets)/4 {
 		r.resize(len(r.buckets)/2, r.payer)
 	}
+	return numOpen > 0 || r.payer != nil || r.untimed[Sent].count+r.untimed[Received].count > 0
 }
 
 // GiveUp counts the open requests of a client that has left as errors, except its own that it has not waited for.

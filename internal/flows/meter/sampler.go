@@ -52,9 +52,8 @@ func (s *Sampler) Skip(size int, isDropped bool, now mono.Time) bool {
 	return true
 }
 
-// Sample makes f the flow of the next gap. The caller counts the sample itself, and holds the lock of m.
-func (s *Sampler) Sample(m *Meter, f *Flow, isDropped bool, now mono.Time) {
-	s.Commit(m)
+// Sample makes f the flow of the next gap. The caller calls Commit first, and counts the sample itself.
+func (s *Sampler) Sample(f *Flow, isDropped bool, now mono.Time) {
 	if now >= s.secondEnd {
 		*s = Sampler{secondEnd: now.Add(time.Second)}
 	}

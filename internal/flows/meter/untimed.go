@@ -51,11 +51,14 @@ func (u *untimed) add(now mono.Time) {
 // mayHave reports whether subject may be the reply subject of an open request.
 func (u *untimed) mayHave(subject []byte) bool { return u.count > 0 && isInbox(subject) }
 
-// settle takes n of the requests as answered.
-func (u *untimed) settle(n int, isError bool) {
-	u.count -= min(uint32(n), u.count)
-	if isError {
+// settle takes some of the requests as answered.
+func (u *untimed) settle(x *Response) {
+	u.count -= min(uint32(x.Count), u.count)
+	if x.IsError {
 		u.flow.counts.Errors++
+	}
+	if x.Stream != nil && u.flow.IsLive() {
+		u.flow.CountStream(x.Stream)
 	}
 }
 

@@ -106,10 +106,11 @@ var jetStream = []Entry{
 	{Pattern: "$JS.SNAPSHOT.ACK.>", Class: FlowControl},
 	{Pattern: "$JS.SNAPSHOT.RESTORE.>", Class: Request},
 	{Pattern: "$JS.EVENT.>"},
-	{Pattern: "$JS.M.>"}, // deliveries to mirrors
-	{Pattern: "$JS.S.>"}, // deliveries to sources
-	{Pattern: "$JSC.>"},  // responses to mirrors and sources
-	{Pattern: "$NRG.>"},  // the Raft groups of nats-server
+	{Pattern: "$JS.FILTER.>"}, // only subscribed to, for the patterns of flows
+	{Pattern: "$JS.M.>"},      // deliveries to mirrors
+	{Pattern: "$JS.S.>"},      // deliveries to sources
+	{Pattern: "$JSC.>"},       // responses to mirrors and sources
+	{Pattern: "$NRG.>"},       // the Raft groups of nats-server
 	{Pattern: "$KV.>"},
 	{Pattern: "$O.>"},
 	{Pattern: "$OBJ.>"},

@@ -151,6 +151,17 @@ func (m *Mappings) Map(dst, subj []byte) (to []byte, matched, lost bool) {
 	return subj, true, r.dropsRemainder
 }
 
+// FindSource returns the source of the mapping that applies to subj, or "". m may be nil.
+func (m *Mappings) FindSource(subj []byte) string {
+	if m == nil {
+		return ""
+	}
+	if r := m.find(subj); r != nil {
+		return r.source
+	}
+	return ""
+}
+
 // FindRule returns the source of the mapping that applies to subj, or "", and the percentage of the messages that it
 // maps to the given result. m may be nil.
 func (m *Mappings) FindRule(subj, result []byte) (source string, percent int) {

@@ -37,6 +37,18 @@ func (s *Sublist[T]) match(subj []byte, recent *recentMerge[T]) *Result[T] {
 	}
 }
 
+// AppendMatches appends one Result to dst for each subject with subscriptions that match subj. It allocates only for
+// those whose subscriptions have changed, and does not update the statistics.
+func (s *Sublist[T]) AppendMatches(dst []*Result[T], subj []byte) []*Result[T] {
+	var buf [inlineLeaves]*leaf[T]
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, l := range s.appendMatchesLocked(subj, buf[:0]) {
+		dst = append(dst, l.cachedResult())
+	}
+	return dst
+}
+
 // MatchSole returns the subscription that matches subj, if exactly one does. It allocates only when Match does so for a
 // single leaf, and does not update the statistics.
 func (s *Sublist[T]) MatchSole(subj []byte) (sub T, ok bool) {

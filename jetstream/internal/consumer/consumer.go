@@ -61,12 +61,12 @@ type Consumer struct {
 	lost       lostDeliveries
 
 	// What the leader remembers in order to explain the consumer and its messages. [I-12]
-	evidence  evidence
-	activity  activity
-	observer  event.Observer
-	inboxes   []*inbox // the most recently used one last
-	flows     flowCache
-	incidents *incidents // nil until there is one
+	evidence   evidence
+	activity   activity
+	observer   event.Observer
+	inboxes    []*inbox             // the most recently used one last
+	filterSubs []*core.Subscription // see announceFilters
+	incidents  *incidents           // nil until there is one
 
 	lastDeliveryTime, lastAckTime time.Time   // times of the last delivery and ack; zero if there was none
 	idleTimer                     clock.Timer // deletes the consumer after its inactive threshold

@@ -254,6 +254,7 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 		c.observer.NoteSkipped(c.state.State().Delivered.Stream)
 		c.observer.NoteMissed(c.stream.LastSeq())
 		c.resumeFromState()
+		c.announceFilters()
 	}
 	if moved || old.DeliverGroup != next.DeliverGroup {
 		c.push.stop()

@@ -279,9 +279,6 @@ func (c *Consumer) handleNoMoreMessages() {
 // UpdatePendingAfterAppend updates the cached number of undelivered messages after recs were appended to the stream. It
 // also counts those that the same append has removed, so UpdateAfterRemoval must follow for them.
 func (c *Consumer) UpdatePendingAfterAppend(recs []store.Record) {
-	if c.pending.n == 0 && c.stream.Config().Mirror != nil {
-		c.evidence.backlog.mirroredAt = c.env.Clock.Now()
-	}
 	if !c.pending.known {
 		return
 	}

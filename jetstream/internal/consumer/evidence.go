@@ -37,7 +37,6 @@ type evidence struct {
 
 	numArrived, numDelivered int64 // messages that have matched the filter, and first deliveries
 	progress                 diagnosis.Progress
-	backlog                  backlog
 
 	troubles *troubles // nil until something goes wrong
 }
@@ -200,7 +199,6 @@ func (c *Consumer) HandleNotice(n *notice.Notice) {
 	}
 	switch n.Kind {
 	case notice.Received:
-		c.nameDeliveryInFlow(d.seq, t.Deliveries, n.Client)
 		c.observer.NameClient(d.seq, t.Deliveries, n.Client)
 	case notice.DeliveryDropped:
 		c.evidence.ensureTroubles().deliveryDrop = d

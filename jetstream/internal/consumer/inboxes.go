@@ -63,7 +63,6 @@ func (c *Consumer) nameInbox(n *notice.Notice) {
 		switch {
 		case !event.IsNamed(b.client):
 			*b.client = *client
-			c.nameInFlow(b.client, client)
 		case *b.client != *client:
 			// The earlier deliveries keep their holder. Those from this one on were sent before the change was known.
 			t, _ := acksubject.Parse([]byte(n.Subject))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -23,7 +24,6 @@ func (c *Consumer) observeWith(e *event.Event, p store.Pending, isPending bool) 
 	if !c.observer.Observe(e, isPending) {
 		return
 	}
-	c.countFlow(e, 0)
 	switch e.Kind {
 	case event.Acknowledged:
 		if !e.IsImplied {
@@ -41,6 +41,9 @@ func (c *Consumer) observeWith(e *event.Event, p store.Pending, isPending bool) 
 	case event.TimedOut:
 		c.evidence.lastTimeout = c.env.Clock.Now()
 		c.recordFailure(e.Seq, len(c.cfg.BackOff) == 0)
+		c.countInFlow(e.Client, flows.Counts{Errors: 1})
+	case event.GivenUp:
+		c.countInFlow(e.Client, flows.Counts{Dropped: 1})
 	}
 	c.stream.Observe(c, *e)
 }
@@ -54,7 +57,6 @@ type Sending struct {
 
 	delivery
 	stored  int64                // the time of the message
-	size    int                  // of its headers and payload
 	standIn *core.ClientIdentity // the receiver, unless a client of this server is
 }
 
@@ -63,7 +65,7 @@ func (c *Consumer) reportSending(d delivery, to *inbox) {
 	if d.count > 1 {
 		c.observer.NoteRedelivery(d.seq, c.env.Clock.Now())
 	}
-	c.stream.ReportReceiver(c.needsCommit(d), c, Sending{&c.record, d, c.record.Time, len(c.record.Header) + len(c.record.Payload), to.client})
+	c.stream.ReportReceiver(c.needsCommit(d), c, Sending{&c.record, d, c.record.Time, to.client})
 }
 
 // RecordSent reports that a delivery has been sent, at a time of the stream. sub is nil unless a subscription of this
@@ -78,7 +80,6 @@ func (c *Consumer) RecordSent(s Sending, sub *core.Subscription, now int64) {
 		c.env.Latencies.FirstDelivery.Observe(e.Took)
 	}
 	c.observer.Observe(&e, true)
-	c.countFlow(&e, s.size)
 	c.stream.Observe(c, e)
 }
 

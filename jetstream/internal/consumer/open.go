@@ -205,6 +205,7 @@ func (c *Consumer) subscribe() error {
 			return err
 		}
 	}
+	c.announceFilters()
 	return listen(c.env.PullSubject(c.name), pullMessage)
 }
 
@@ -253,6 +254,7 @@ func (c *Consumer) Unsubscribe() {
 		c.env.Account.RemoveHandler(sub)
 	}
 	c.subs = nil
+	c.withdrawFilters()
 }
 
 // EndWaitingPulls ends all waiting pull requests with the given status. If reportPending is true, each status message

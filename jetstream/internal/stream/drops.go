@@ -122,6 +122,14 @@ func (s *Stream) describeSender(c *core.Conn) *drops.Party {
 	return c.DescribeForDrop()
 }
 
+// ensureMeter returns the meter for what the stream republishes and copies.
+func (s *Stream) ensureMeter() *core.SharedMeter {
+	if s.meter == nil {
+		s.meter = s.Env.Account.NewStreamMeter(s.Name)
+	}
+	return s.meter
+}
+
 // countLostInFlows counts the publishes of d as lost, unless they are requests, whose failure counts as an error. Any
 // goroutine may call it.
 func (s *Stream) countLostInFlows(d *event.Drop) {

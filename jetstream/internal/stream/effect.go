@@ -183,6 +183,7 @@ func (s *Stream) runPostCommitEffect(e *postCommitEffect, err error) {
 			s.reportDrop(&event.Drop{Reason: drops.SubjectTooLong, Subject: e.record.Subject, Header: e.record.Header, Seq: e.record.Seq, Detail: "republish"})
 		} else if subj != nil {
 			s.publisher.Republish(s.outputIntent().ForConfiguredSubject(), s.Env.Account, s.Name, subj, header, payload)
+			s.ensureMeter().CountRepublished(s.publisher, subj)
 			if s.IsFollowing(e.record.Seq) || s.hasLifecycleTracing(e.record) { // the event allocates [J-91]
 				s.Observe(nil, event.Event{Kind: event.Republished, Seq: e.record.Seq, Detail: string(subj), Message: e.record})
 			}

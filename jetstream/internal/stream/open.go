@@ -34,16 +34,8 @@ func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream
 	s.clock.SetOffset(env.ClockOffset)
 	s.clock.OnStep(s.followClockStep)
 	s.config.Store(cfg)
-	KeepFlowsOffDisk(env.Broker, env.Account.Name(), cfg)
 	s.entrance.stream.Store(s)
 	return s
-}
-
-// KeepFlowsOffDisk keeps the subjects of a memory stream's messages out of the saved flows.
-func KeepFlowsOffDisk(b *core.Broker, account string, cfg *api.StreamConfig) {
-	if cfg.Storage == api.MemoryStorage {
-		b.FlowCollector().Volatile.Add(account, cfg.Subjects)
-	}
 }
 
 // SaveConfig writes the configuration to disk, unless the stream has no directory.
@@ -180,7 +172,6 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 	if !cfg.AllowMsgSchedules {
 		s.scheduleIndex = nil
 	}
-	KeepFlowsOffDisk(s.Env.Broker, s.Env.Account.Name(), cfg)
 	if s.config.Swap(cfg) != cfg && s.Env.OnConfigChange != nil {
 		s.Env.OnConfigChange(s)
 	}

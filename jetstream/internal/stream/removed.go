@@ -87,6 +87,10 @@ func (rm *remover) recordLoss(c *consumer.Consumer, cause store.RemovalCause, la
 		c.RecordLoss(apiRemovalCauses[cause], false, lastSeq, 0, n)
 	} else {
 		c.RecordLoss(apiRemovalCauses[cause], state == api.UnhandledUnacknowledged, lastSeq, n, 0)
+		isReplaced := cause == store.CauseMaxMsgsPerSubject
+		if state == api.UnhandledWaiting && cause.IsLimit() && !isReplaced {
+			c.CountRemovedUnread(n)
+		}
 	}
 }
 

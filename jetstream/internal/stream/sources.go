@@ -140,6 +140,7 @@ func (s *Stream) StoreCopy(from source.MessageOrigin, subj, header, payload []by
 	case why == nil && p.isSkipped():
 		return event.Event{Kind: event.Discarded, Seq: from.Seq, Detail: drops.StreamNoInterest.String()}
 	case why == nil:
+		s.ensureMeter().CountCopied(from.Source.Config().Name)
 		s.Observe(nil, event.Event{Kind: event.Copied, Seq: s.lastSeq, Message: s.ingester.lastRecord()})
 		return event.Event{Kind: event.Copied, Seq: from.Seq}
 	case why.err == nil, why.isFinal:

@@ -121,7 +121,8 @@ type Stream struct {
 	// committedConfig is the last committed configuration, which all replicas have or will have. Config may return a
 	// newer one on the leader.
 	committedConfig *api.StreamConfig
-	lostSeq         uint64 // see NoteMessagesMayBeLost
+	lostSeq         uint64            // see NoteMessagesMayBeLost
+	meter           *core.SharedMeter // see ensureMeter
 	// lostMemoryConsumers is set if in-memory consumers were lost in a restart. An interest stream may still have
 	// messages that only those consumers needed.
 	lostMemoryConsumers bool

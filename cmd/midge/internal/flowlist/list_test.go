@@ -33,7 +33,7 @@ func textOf(t *testing.T, l *List) string {
 func TestAccountsAreShownByName(t *testing.T) {
 	r := shop(start, 300, time.Millisecond)
 	r.Flows[1].Account, r.Flows[1].AccountName = "ACDNNOFC", "billing"
-	if got := textOf(t, New(r)); strings.Contains(got, "ACDNNOFC") || !strings.Contains(got, "billing: pricing failed") {
+	if got := textOf(t, New(r, "")); strings.Contains(got, "ACDNNOFC") || !strings.Contains(got, "billing: pricing failed") {
 		t.Errorf("got\n%s", got)
 	}
 }
@@ -49,17 +49,17 @@ Needs attention:
 CLIENT   ROLE     OF                 MESSAGES  RATE     ERRORS  DROPPED  P50    P99    WAITED
 pricing  receive  price.* (queue q)  1,200     20/s     300     -        120ms  120ms  -
 web      send     news               ~90,000   1,500/s  -       -        -      -      -
-Busy clients were sampled (~): their totals are exact, but the split by subject and the times are estimates.
 No answer from B: the figures lack their clients.
-The clients of C, D are not counted: flows need a current midge that has them on.
+The clients of C, D are not counted: only those of a midge with flows on are seen.
+Busy clients were sampled: their totals are exact, but the split by subject and the times are estimates.
 `
-	if got := textOf(t, New(r)); got != want {
+	if got := textOf(t, New(r, "")); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
 
 func TestComparisonHasBothFigures(t *testing.T) {
-	l := New(shop(start, 0, 120*time.Millisecond))
+	l := New(shop(start, 0, 120*time.Millisecond), "")
 	l.CompareWith(shop(start.Add(-time.Hour), 0, 20*time.Millisecond), []flows.Mark{{Time: start, Kind: "reload", Server: "A"}})
 	const want = `
 CLIENT   ROLE     OF                 CHANGE  RATE     ERRORS  DROPPED  P50             P99             WAITED
@@ -74,6 +74,34 @@ Since the earlier period:
 	}
 }
 
+func TestFilterPrintsAllThatPassIt(t *testing.T) {
+	newReport := func() *flows.Report {
+		r := shop(start, 300, time.Millisecond)
+		for i := range 30 {
+			key := flows.Key{Account: "SHOP", Role: flows.Receive, Client: fmt.Sprint("reader", i), Subject: "news"}
+			r.Flows = append(r.Flows, flows.Flow{Key: key, Counts: flows.Counts{Messages: 9}})
+			r.Lines = append(r.Lines, flows.Line{From: r.Flows[0].Key, To: key, Messages: 9})
+		}
+		return r
+	}
+	for filter, c := range map[string]struct {
+		numRows int
+		want    string
+	}{
+		"": {12, "20 more flows: add a name"}, ">": {32, "reader29"}, "web": {31, "reader29"}, "reader1": {2, "web"}, "nobody": {0, "No flow matches nobody."},
+	} {
+		l := New(newReport(), filter)
+		plain := textOf(t, l)
+		l.CompareWith(newReport(), nil)
+		for _, got := range []string{plain, textOf(t, l)} {
+			numRows := strings.Count(got, " send ") + strings.Count(got, " receive ")
+			if numRows != c.numRows || !strings.Contains(got, c.want) || !strings.Contains(got, "pricing failed 300") {
+				t.Errorf("filter %q: want %d rows, %q and the finding in\n%s", filter, c.numRows, c.want, got)
+			}
+		}
+	}
+}
+
 func TestTextIsShortAndSafe(t *testing.T) {
 	const hostile = "\x1b[2J\n\t\u202e\xff"
 	r := &flows.Report{Since: start, Until: start.Add(time.Minute), Unanswered: []string{hostile}, NotCounted: []string{hostile}}
@@ -84,7 +112,7 @@ func TestTextIsShortAndSafe(t *testing.T) {
 		r.Flows = append(r.Flows, flows.Flow{Key: key, Counts: flows.Counts{Messages: 9, Errors: 9}})
 		marks = append(marks, flows.Mark{Kind: name, Server: name, Account: name, Name: name})
 	}
-	l := New(r)
+	l := New(r, "")
 	plain := textOf(t, l)
 	l.CompareWith(r, marks)
 	for _, got := range []string{plain, textOf(t, l)} {

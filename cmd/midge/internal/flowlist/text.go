@@ -4,17 +4,17 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/flows"
+	"github.com/midge-nats/midge/internal/flows/flowmap"
 	"github.com/midge-nats/midge/internal/flows/judge"
 )
 
-// These limits keep the text on one screen.
+// These limits keep the text on one screen. A filter lifts that of the rows.
 const (
 	maxFindings = 8
 	maxRows     = 12
@@ -44,7 +44,9 @@ func (l *List) WriteText(w io.Writer) error {
 	} else {
 		t.printFlows()
 	}
-	t.printGaps()
+	for _, gap := range judge.Gaps(l.Report, l.before) {
+		t.printf("%s\n", gap)
+	}
 	_, err := io.WriteString(w, t.out.String())
 	return err
 }
@@ -70,6 +72,8 @@ func (t *text) printFindings() {
 		t.printf("Nothing that this user may see needs attention.\n")
 	case len(t.Report.Flows) == 0:
 		t.printf("No messages were counted.\n")
+	case len(t.Findings) == 0 && !judge.SeesAll(t.Report):
+		t.printf("Nothing needs attention among the clients that are seen.\n")
 	case len(t.Findings) == 0:
 		t.printf("Nothing needs attention.\n")
 	default:
@@ -83,7 +87,7 @@ func (t *text) printFindings() {
 
 func (t *text) printFlows() {
 	var rows []string
-	for _, f := range t.Report.Flows[:min(len(t.Report.Flows), maxRows)] {
+	for _, f := range t.shown.Flows[:t.countRows(len(t.shown.Flows))] {
 		figures, messages := t.figuresOf(f.Counts), wording.Thousands(f.Messages)
 		if f.Sampled {
 			messages = "~" + messages
@@ -91,20 +95,18 @@ func (t *text) printFlows() {
 		rows = append(rows, t.row(f.Key, messages, formatRate(figures.Rate), formatCount(f.Errors), formatCount(f.Dropped),
 			formatTime(figures.P50), formatTime(figures.P99), formatTime(figures.WaitedP50)))
 	}
-	t.printTable("MESSAGES\tRATE\tERRORS\tDROPPED\tP50\tP99\tWAITED", rows)
-	t.printRest(len(t.Report.Flows)-maxRows, "flow")
+	t.printTable("MESSAGES\tRATE\tERRORS\tDROPPED\tP50\tP99\tWAITED", rows, len(t.shown.Flows))
 }
 
 func (t *text) printChanges() {
 	var rows []string
-	for _, c := range t.changes[:min(len(t.changes), maxRows)] {
+	for _, c := range t.changes[:t.countRows(len(t.changes))] {
 		was, is := c.Before, c.Now
 		rows = append(rows, t.row(c.Key, cmp.Or(c.What, "-"), formatChange(formatRate, was.Rate, is.Rate),
 			formatChange(formatShare, was.ErrorShare, is.ErrorShare), formatChange(formatShare, was.DropShare, is.DropShare),
 			formatChange(formatTime, was.P50, is.P50), formatChange(formatTime, was.P99, is.P99), formatChange(formatTime, was.WaitedP50, is.WaitedP50)))
 	}
-	t.printTable("CHANGE\tRATE\tERRORS\tDROPPED\tP50\tP99\tWAITED", rows)
-	t.printRest(len(t.changes)-maxRows, "flow")
+	t.printTable("CHANGE\tRATE\tERRORS\tDROPPED\tP50\tP99\tWAITED", rows, len(t.changes))
 	if len(t.before.Flows) == 0 {
 		t.printf("No messages were counted in the earlier period.\n")
 	}
@@ -125,40 +127,27 @@ func (t *text) printMarks() {
 	t.printRest(len(t.marks)-maxMarks, "mark")
 }
 
-// printGaps says where the figures are estimates, or incomplete.
-func (t *text) printGaps() {
-	r, unanswered := t.Report, t.Report.Unanswered
-	isSampled := func(f flows.Flow) bool { return f.Sampled }
-	hasSamples := slices.ContainsFunc(r.Flows, isSampled)
-	if t.before != nil {
-		hasSamples = hasSamples || slices.ContainsFunc(t.before.Flows, isSampled)
-		unanswered = slices.Compact(slices.Sorted(slices.Values(slices.Concat(unanswered, t.before.Unanswered))))
+func (t *text) countRows(numFlows int) int {
+	if t.filter != "" {
+		return numFlows
 	}
-	if hasSamples {
-		t.printf("Busy clients were sampled (~): their totals are exact, but the split by subject and the times are estimates.\n")
-	}
-	if r.Shortened {
-		t.printf("The answer was shortened to fit a message: small flows count as %s.\n", flows.Other)
-	}
-	if r.Restricted {
-		t.printf("Permissions or a tracing domain hide flows or their clients from this user.\n")
-	}
-	if len(unanswered) > 0 {
-		t.printf("No answer from %s: the figures lack their clients.\n", wording.ListFunc(unanswered, judge.Name))
-	}
-	if len(r.NotCounted) > 0 {
-		t.printf("The clients of %s are not counted: flows need a current midge that has them on.\n", wording.ListFunc(r.NotCounted, judge.Name))
-	}
+	return min(numFlows, maxRows)
 }
 
-func (t *text) printTable(heading string, rows []string) {
+func (t *text) printTable(heading string, rows []string, numFlows int) {
 	if len(rows) == 0 {
+		if t.filter != "" {
+			t.printf("No flow matches %s.\n", wording.Name(t.filter))
+		}
 		return
 	}
 	t.printf("\n")
 	table := tabwriter.NewWriter(&t.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(table, "%sCLIENT\tROLE\tOF\t%s\n%s\n", t.account("ACCOUNT", "\t"), heading, strings.Join(rows, "\n"))
 	_ = table.Flush() // a strings.Builder does not fail
+	if n := numFlows - len(rows); n > 0 {
+		t.printf("%s: add a name to filter by, or '%s' for all.\n", wording.CountThousands(n, "more flow"), flowmap.All)
+	}
 }
 
 func (t *text) printRest(n int, noun string) {

@@ -1,6 +1,7 @@
 package disclosure
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -24,8 +25,16 @@ func (v *Viewer) MayAskForFlows(domain string) bool {
 func (v *Viewer) FilterFlows(r *flows.Report, q *flows.Query) {
 	asker := v.asAsker()
 	hidesName := func(name string, byUser bool) bool { return byUser && asker.ShowUser(name) != name }
+	maySeeStream := func(domain, name string) bool { return name == "" || v.mayRequest(domain, "STREAM.INFO."+name) }
+	for i := range r.Flows {
+		f := &r.Flows[i]
+		f.Interest = slices.DeleteFunc(f.Interest, func(x flows.Interest) bool { return !maySeeStream(cmp.Or(f.Domain, v.Domain), x.Stream) })
+	}
 	isWithheld := false
 	r.Flows = slices.DeleteFunc(r.Flows, func(f flows.Flow) bool {
+		if f.IsOfStream() {
+			return f.Stream == flows.Other || !maySeeStream(f.Domain, f.Stream)
+		}
 		isConsumerHidden := f.Stream != "" && f.Stream != flows.Other && !v.mayRequest(f.Domain, "CONSUMER.INFO."+f.Stream+"."+f.Consumer)
 		isHidden := isConsumerHidden || (f.Subject != flows.Other && !v.maySeePattern(f.Subject))
 		staysInDomain := !v.IsRestricted && strings.HasPrefix(f.Subject, "$") // as JetStream's do on a leafnode connection
@@ -42,7 +51,6 @@ func (v *Viewer) FilterFlows(r *flows.Report, q *flows.Query) {
 		f := &r.Flows[i]
 		shownClients[flows.Key{Account: f.Account, Client: f.Client, ByUser: f.ByUser}] = true
 	}
-	maySeeStream := func(domain, name string) bool { return name == "" || v.mayRequest(domain, "STREAM.INFO."+name) }
 	r.Paths = slices.DeleteFunc(r.Paths, func(p flows.Path) bool {
 		maySee := func(x flows.Place) bool { return v.maySeePattern(x.Subject) && maySeeStream(p.Domain, x.Stream) }
 		return !maySee(p.From) || !maySee(p.To)

@@ -61,7 +61,9 @@ func (f *Finder) Flows(asked flows.Query) (*flows.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	return a.finish(q, ""), nil
+	r := a.finish(q, "")
+	r.Finish()
+	return r, nil
 }
 
 // ServeFlows implements core.DropFinder.
@@ -93,6 +95,7 @@ func (f *Finder) ServeFlows(c *core.Conn, reply, body []byte) {
 		if !q.IsOperator {
 			v.FilterFlows(r, &q.Query)
 		}
+		r.Finish()
 		text := encodeWithin(min(settings.MaxPayload, maxFlowsResponseBytes), r.Shorten, func() []byte {
 			return encode(flowsResponse{api.Response{Type: flows.ResponseType}, r})
 		})

@@ -79,7 +79,9 @@ func (a *flowsAnswer) moveToAccount(from, to string) {
 	for _, r := range []*flows.Report{a.inside, a.outside} {
 		r.Flows = slices.DeleteFunc(r.Flows, func(f flows.Flow) bool { return f.Account != from })
 		for i := range r.Flows {
-			r.Flows[i].Account, r.Flows[i].AccountName = to, ""
+			f := &r.Flows[i]
+			f.Account, f.AccountName = to, ""
+			f.Interest = slices.DeleteFunc(f.Interest, func(x flows.Interest) bool { return x.Account != "" })
 		}
 		r.Paths = slices.DeleteFunc(r.Paths, func(p flows.Path) bool { return p.From.Account != from || p.To.Account != from })
 		for i := range r.Paths {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/flows"
-	"github.com/midge-nats/midge/internal/flows/flowmap"
 	"github.com/midge-nats/midge/internal/flows/judge"
 	"github.com/midge-nats/midge/internal/trace/show/tracepage"
 )
@@ -91,16 +90,16 @@ func (h *viewBroadcaster) reportsOn(query url.Values) (*flowReports, error) {
 
 // Timeline is what charts show. Its times are Unix milliseconds.
 type Timeline struct {
-	Since  int64           `json:"since"`
-	Until  int64           `json:"until"`
-	Total  flowmap.Figures `json:"total"` // of the whole period
-	Points []PointView     `json:"points"`
-	Marks  []MarkView      `json:"marks"` // the newest first
+	Since  int64         `json:"since"`
+	Until  int64         `json:"until"`
+	Total  judge.Figures `json:"total"` // of the whole period
+	Points []PointView   `json:"points"`
+	Marks  []MarkView    `json:"marks"` // the newest first
 }
 
 // PointView has the figures of one step, at its middle.
 type PointView struct {
-	flowmap.Figures
+	judge.Figures
 	Time int64 `json:"time"`
 }
 
@@ -116,7 +115,7 @@ func timelineOf(r *flows.Report, series []flows.Point, marks []flows.Mark) Timel
 	add := func(from time.Time, length time.Duration, c flows.Counts) {
 		length = min(length, r.Until.Sub(from))
 		if length >= flows.Step/4 { // a step that has just begun has no rate to speak of
-			t.Points = append(t.Points, PointView{flowmap.FiguresOf(flows.Send, c, length), from.Add(length / 2).UnixMilli()})
+			t.Points = append(t.Points, PointView{judge.FiguresOf(c, length), from.Add(length / 2).UnixMilli()})
 		}
 	}
 	// A step without traffic has no point in a series. Two at the ends of a gap draw it as zero.
@@ -137,7 +136,7 @@ func timelineOf(r *flows.Report, series []flows.Point, marks []flows.Mark) Timel
 		end, step = p.Time.Add(p.Length), p.Length
 	}
 	addGap(r.Until)
-	t.Total = flowmap.FiguresOf(flows.Send, total, r.Until.Sub(r.Since))
+	t.Total = judge.FiguresOf(total, r.Until.Sub(r.Since))
 	for _, m := range marks {
 		t.Marks = append(t.Marks, MarkView{m.Time.UnixMilli(), describeMark(m)})
 	}

@@ -22,9 +22,16 @@ const (
 	maxShownInstances = 50
 )
 
+// Coverage says what the figures of a view lack.
+type Coverage struct {
+	Gaps    []string `json:"gaps"`
+	SeesAll bool     `json:"seesAll"` // no client is missing
+}
+
 // MapView is the content of the first view, apart from the findings of the poll.
 type MapView struct {
 	*flowmap.Map
+	Coverage
 	Findings []Finding `json:"findings"`
 	Changes  []Finding `json:"changes"` // the flows that differ most from the period before
 	Accounts []string  `json:"accounts"`
@@ -34,6 +41,7 @@ type MapView struct {
 // FlowDetail is the content of one flow's view.
 type FlowDetail struct {
 	flowmap.Row
+	Coverage
 	Findings  []Finding      `json:"findings"`
 	Instances []InstanceView `json:"instances"` // with those of its queue group or consumer that have other names
 	Timeline  Timeline       `json:"timeline"`
@@ -44,7 +52,7 @@ type FlowDetail struct {
 
 // InstanceView is one connection's part of a flow.
 type InstanceView struct {
-	flowmap.Figures
+	judge.Figures
 	Name      string `json:"name"`
 	Server    string `json:"server"`
 	CID       uint64 `json:"cid"`
@@ -86,6 +94,7 @@ func (h *viewBroadcaster) lookUpMap(_ context.Context, query url.Values) (*MapVi
 	}
 	o := h.mapOptions(r, query)
 	v := &MapView{Findings: []Finding{}, Changes: []Finding{}, Accounts: []string{}, Timeline: timelineOf(r.Report, r.Total, r.Marks)}
+	v.Coverage = Coverage{judge.Gaps(r.Report), judge.SeesAll(r.Report)}
 	v.Map, err = flowmap.Draw(r.Report, o)
 	if err != nil {
 		return nil, err
@@ -114,7 +123,7 @@ func (h *viewBroadcaster) lookUpMap(_ context.Context, query url.Values) (*MapVi
 func flowFinding(f judge.Finding, o *flowmap.Options) Finding {
 	title := map[judge.Kind]string{judge.NoResponse: "No response on ", judge.Slow: "A slow instance on ", judge.Behind: "Growing delay on "}[f.Kind]
 	return Finding{
-		Critical: f.Kind == judge.NoResponse || f.Kind == judge.Errors,
+		Critical: f.IsCritical(),
 		Title:    tracepage.SanitizeText(cmp.Or(title, "Errors on ") + judge.Target(f.Flow)),
 		Detail:   tracepage.SanitizeProse(o.AccountName(f.Flow.Account) + ": " + f.Text),
 		Address:  o.FlowAddress(f.Flow)[len("#/"):],
@@ -131,7 +140,8 @@ func (h *viewBroadcaster) lookUpFlow(_ context.Context, query url.Values) (*Flow
 		Account: query.Get("account"), Role: flows.Role(query.Get("role")), Client: cmp.Or(query.Get("client"), query.Get("user")), ByUser: query.Has("user"),
 		Subject: query.Get("subject"), Queue: query.Get("queue"), Stream: query.Get("stream"), Consumer: query.Get("consumer"),
 	}
-	detail, err := h.system.Flows(flows.Query{Since: r.Since, Until: r.period.until, Detail: &key})
+	isFolded := slices.ContainsFunc(r.Flows, func(f flows.Flow) bool { return f.Key == key && f.IsFolded })
+	detail, err := h.system.Flows(flows.Query{Since: r.Since, Until: r.period.until, Detail: &key, IsFolded: isFolded})
 	if err != nil {
 		return nil, err
 	}
@@ -143,6 +153,8 @@ func (h *viewBroadcaster) lookUpFlow(_ context.Context, query url.Values) (*Flow
 	v := &FlowDetail{
 		Row: o.RowOf(flow, detail.Until.Sub(detail.Since)), Findings: []Finding{}, Instances: r.instancesBeside(key),
 		Timeline: timelineOf(detail, flow.Series, r.marksOf(key)),
+		// The instances are from one report and the charts from the other, and a server may have answered only once.
+		Coverage: Coverage{judge.Gaps(r.Report, detail), judge.SeesAll(r.Report) && judge.SeesAll(detail)},
 	}
 	for _, f := range r.findings {
 		if sharesWork(f.Flow, key) || (flow.Requests > 0 && f.Affects(key)) {
@@ -187,11 +199,16 @@ func (r *flowReports) marksOf(key flows.Key) []flows.Mark {
 			clients[r.Flows[i].Client] = true
 		}
 	}
-	places := judge.PlacesAround(r.Paths, key)
+	streams := map[flows.Key]bool{{Account: key.Account, Stream: key.Stream}: true}
+	for _, line := range r.Lines {
+		if line.From == key || line.To == key {
+			streams[line.From], streams[line.To] = true, true
+		}
+	}
 	return slices.DeleteFunc(slices.Clone(r.Marks), func(m flows.Mark) bool {
 		switch m.Kind {
 		case flows.MarkLeader:
-			return !slices.Contains(places, flows.Place{Account: m.Account, Stream: m.Name})
+			return !streams[flows.Key{Account: m.Account, Stream: m.Name}]
 		case flows.MarkAppeared, flows.MarkVanished:
 			return m.Account != key.Account || !clients[m.Name]
 		}
@@ -213,7 +230,7 @@ func (r *flowReports) instancesBeside(key flows.Key) []InstanceView {
 				return o.Flow == f.Key && o.Instance != nil && *o.Instance == part.Instance
 			}
 			list = append(list, InstanceView{
-				Figures: flowmap.FiguresOf(f.Role, part.Counts, span), Name: tracepage.SanitizeText(cmp.Or(part.Name, f.Client)),
+				Figures: judge.FiguresOf(part.Counts, span), Name: tracepage.SanitizeText(cmp.Or(part.Name, f.Client)),
 				Server: serverName(part.Server), CID: part.CID, StandsOut: slices.ContainsFunc(r.findings, isNamed),
 			})
 		}

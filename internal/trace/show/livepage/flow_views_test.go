@@ -44,7 +44,7 @@ func TestChangeLeadsToItsFlow(t *testing.T) {
 		if err != nil || f.Rate != 5 || len(f.Instances) != 2 || f.Command != "midge trace watch work" {
 			t.Fatalf("the flow is %+v, %v", f, err)
 		}
-		if total := f.Timeline.Total; total.Figures != f.Figures.Figures {
+		if total := f.Timeline.Total; total != f.Figures {
 			t.Errorf("the charts are headed by %+v, want the period's %+v", total, f.Figures)
 		}
 		var rates []float64
@@ -72,6 +72,48 @@ func TestFlowHasOnlyItsOwnMarks(t *testing.T) {
 	r := &flowReports{Report: &flows.Report{Flows: []flows.Flow{{Key: peer}}, Marks: slices.Concat(others, own)}}
 	if got := r.marksOf(key); !slices.Equal(got, own) {
 		t.Errorf("the marks are %+v, want %+v", got, own)
+	}
+}
+
+func TestEachViewSaysWhatItsFiguresLack(t *testing.T) {
+	for want, lose := range map[string]func(*flows.Report){
+		"No answer from n3":  func(r *flows.Report) { r.Unanswered = []string{"n3"} },
+		"clients of old are": func(r *flows.Report) { r.NotCounted = []string{"old"} },
+		"hide flows":         func(r *flows.Report) { r.Restricted = true },
+		"shortened":          func(r *flows.Report) { r.Shortened = true },
+	} {
+		h := &viewBroadcaster{system: System{Flows: func(q flows.Query) (*flows.Report, error) {
+			r, err := slowedService(q)
+			r.Servers = []string{"n1"}
+			lose(r)
+			return r, err
+		}}}
+		m, mapErr := h.lookUpMap(t.Context(), url.Values{})
+		f, flowErr := h.lookUpFlow(t.Context(), url.Values{})
+		if err := errors.Join(mapErr, flowErr); err != nil {
+			t.Fatal(err)
+		}
+		for _, c := range []Coverage{m.Coverage, f.Coverage} {
+			if len(c.Gaps) != 1 || !strings.Contains(c.Gaps[0], want) || c.SeesAll != (want == "shortened") {
+				t.Errorf("a view has %+v, want %q", c, want)
+			}
+		}
+	}
+}
+
+func TestFoldedFlowHasTheFiguresOfAllItsSubjects(t *testing.T) {
+	folded := flows.Flow{Key: flows.Key{Role: flows.Send, Client: "web", Subject: "users.*"}, Pattern: flows.Pattern{IsFolded: true}}
+	folded.Messages = 60
+	h := &viewBroadcaster{system: System{Flows: func(q flows.Query) (*flows.Report, error) {
+		r := &flows.Report{Since: q.Since, Until: q.Since.Add(time.Minute)}
+		if q.Detail == nil || q.IsFolded {
+			r.Flows = []flows.Flow{folded}
+		}
+		return r, nil
+	}}}
+	f, err := h.lookUpFlow(t.Context(), url.Values{"role": {"send"}, "client": {"web"}, "subject": {"users.*"}})
+	if err != nil || f.Rate != 1 {
+		t.Errorf("the flow is %+v, %v", f, err)
 	}
 }
 

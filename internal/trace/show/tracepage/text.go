@@ -37,20 +37,31 @@ const (
 	boldFactor = 1.12 // width factor for bold text
 )
 
+func letterWidth(r rune) float64 {
+	switch {
+	case r >= 0x1100 && !unicode.In(r, unicode.Arabic):
+		return fullWidthLetterWidth
+	case unicode.IsUpper(r), strings.ContainsRune("mw<>=+~%@&#…", r):
+		return capitalLetterWidth
+	case strings.ContainsRune("ijlt.,:;|'! ()[]", r):
+		return narrowLetterWidth
+	}
+	return normalLetterWidth
+}
+
+// EstimateWidth returns the width of s, relative to the font size.
+func EstimateWidth(s string) (width float64) {
+	for _, r := range s {
+		width += letterWidth(r)
+	}
+	return width
+}
+
 // truncateToWidth truncates s with an ellipsis if its estimated width exceeds the given width in pixels.
 func truncateToWidth(s string, width float64) string {
 	at, space := 0.0, width/fontSize
 	for i, r := range s {
-		switch {
-		case r >= 0x1100 && !unicode.In(r, unicode.Arabic):
-			at += fullWidthLetterWidth
-		case unicode.IsUpper(r), strings.ContainsRune("mw<>=+~%@&#…", r):
-			at += capitalLetterWidth
-		case strings.ContainsRune("ijlt.,:;|'! ()[]", r):
-			at += narrowLetterWidth
-		default:
-			at += normalLetterWidth
-		}
+		at += letterWidth(r)
 		if at > space {
 			return strings.TrimRight(s[:i], " .") + "…"
 		}

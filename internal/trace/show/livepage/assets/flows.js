@@ -1,11 +1,11 @@
-// The view of one flow, and what it shares with the map: the choice of time and the columns of figures.
+// The view of one flow, and what it shares with the map: the choice of time, the columns of figures and their gaps.
 import { address, served } from "./address.js";
 import { charts, markList } from "./chart.js";
 import { html } from "./dom.js";
 import { example } from "./drops.js";
 import { count, duration, percent } from "./format.js";
 import { matches } from "./traces.js";
-import { badge, choice, command, entries, filters, heading, name, numbers, panel, serverLink, small, table, unanswered, verdict } from "./widgets.js";
+import { badge, choice, command, entries, filters, heading, name, numbers, panel, sentence, serverLink, small, table, unanswered, verdict } from "./widgets.js";
 
 /** @typedef {import("./types.js").Figures} Figures */
 /** @typedef {import("./types.js").FlowDetail} FlowDetail */
@@ -34,6 +34,13 @@ export const figureColumns = rows => [
   numbers("p99", f => f.p99_ms ?? 0, duration),
   ...rows.some(f => f.waited_p99_ms) ? [numbers("Waited, p99", (/** @type {T} */ f) => f.waited_p99_ms ?? 0, duration, "extra")] : [],
 ];
+
+/**
+ * Says what the figures lack. Missing clients stand out more than estimates.
+ * @param {import("./types.js").Coverage} coverage
+ */
+export const gapPanel = ({ gaps, seesAll }) => gaps.length > 0 && html("section", { id: "gaps", class: "panel" },
+  seesAll ? html("p", { class: "remarks" }, sentence(gaps.join(" "))) : verdict("plain", gaps.join(" ")));
 
 /**
  * Lists the latest drops that may be the flow's.
@@ -73,6 +80,7 @@ export const flows = {
     return [
       heading([name(f.client), ` ${f.does} `, name(f.object)], ["Flow in account ", name(f.account), ...f.consumer ? [" · ", html("a", { href: served(f.consumer) }, "The consumer and its backlog")] : []],
         filters(...periodFields(query))),
+      gapPanel(f),
       f.findings.length > 0 && html("section", { class: "panel" }, f.findings.map(finding => verdict(finding.critical ? "bad" : "warning", finding.detail))),
       charts(f.timeline, ""),
       panel("Instances", "The connections that share this work", table("instances", f.instances, "No message in this time.", [

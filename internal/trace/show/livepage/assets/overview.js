@@ -2,7 +2,7 @@
 import { served } from "./address.js";
 import { charts, markList } from "./chart.js";
 import { html } from "./dom.js";
-import { figureColumns, periodFields, refreshMillis } from "./flows.js";
+import { figureColumns, gapPanel, periodFields, refreshMillis } from "./flows.js";
 import { plural } from "./format.js";
 import { badge, choice, empty, filters, heading, name, panel, search, sentence, small, table, unanswered } from "./widgets.js";
 
@@ -17,7 +17,8 @@ const entry = (f, tone, label) => html("li", {}, html("a", { href: served(f.addr
 function attention(findings, map) {
   const all = [...findings.filter(f => f.critical), ...map?.findings ?? [], ...findings.filter(f => !f.critical)], changes = map?.changes ?? [];
   const summary = all.length > 0 ? badge(all.some(f => f.critical) ? "bad" : "warning", String(all.length)) :
-    map && ["No service fails, no consumer falls behind, and no loss is on record", badge("good", "nothing")];
+    map && (map.seesAll ? ["No service fails, no consumer falls behind, and no loss is on record", badge("good", "nothing")] :
+      ["Nothing among the clients that are seen", badge("plain", "incomplete")]);
   return panel("Needs attention", summary, all.length + changes.length > 0 && html("ol", { id: "findings" },
     all.map(f => f.critical ? entry(f, "bad", "critical") : entry(f, "warning", "warning")), changes.map(f => entry(f, "plain", "change"))));
 }
@@ -32,7 +33,7 @@ const drawing = map => new DOMParser().parseFromString(map.drawing, "text/html")
 const flowPanels = (map, isFiltered) => [
   html("section", { id: "map", class: "panel" },
     map.notes.length > 0 && html("p", { class: "remarks" }, sentence(map.notes.join(" "))),
-    drawing(map) ?? empty(isFiltered ? "No flow matches the filter." : "No client has sent or received a message in this time.")),
+    drawing(map) ?? empty(isFiltered ? "No flow matches the filter." : "No message was counted in this time.")),
   charts(map.timeline, "sent by all clients"),
   map.rows.length > 0 && html("div", { class: "capped" }, panel(plural(map.rows.length, "flow"), "", table("flows", map.rows, "", [
     { title: "Client", kind: "full", cell: f => html("a", { href: f.address, class: "marked " + f.tone }, name(f.client)) },
@@ -55,6 +56,7 @@ export const overview = {
     return [
       heading("Map", "Who talks to whom, and how well.",
         filters(search("q", "Client, subject or stream"), choice("account", { "": "All accounts" }, map?.accounts ?? []), ...periodFields(query))),
+      map && gapPanel(map),
       attention(query.get("until") ? [] : system.findings, map), // the poll knows only the present
       ...map ? flowPanels(map, Boolean(query.get("q") || query.get("account"))) : [unanswered(answer)],
     ];

@@ -29,14 +29,14 @@ export {};
 
 /**
  * The answers to lookups.
- * @typedef {{rate: number, error_share: number, drop_share: number, p50_ms?: number, p99_ms?: number, waited_p99_ms?: number,
- *   tone: string}} Figures
- * @typedef {Figures & {account: string, client: string, does: string, object: string, address: string}} Flow
+ * @typedef {{rate: number, error_share: number, drop_share: number, p50_ms?: number, p99_ms?: number, waited_p99_ms?: number}} Figures
+ * @typedef {Figures & {tone: string, account: string, client: string, does: string, object: string, address: string}} Flow
  * @typedef {{since: number, until: number, total: Figures, points: (Figures & {time: number})[],
  *   marks: {time: number, text: string}[]}} Timeline
- * @typedef {{drawing: string, drawn: string, rows: Flow[], notes: string[], findings: Finding[], changes: Finding[], accounts: string[],
+ * @typedef {{gaps: string[], seesAll: boolean}} Coverage
+ * @typedef {Coverage & {drawing: string, drawn: string, rows: Flow[], notes: string[], findings: Finding[], changes: Finding[], accounts: string[],
  *   timeline: Timeline}} FlowMap
- * @typedef {Flow & {findings: Finding[], instances: (Figures & {name: string, server: string, cid: number, standsOut: boolean})[],
+ * @typedef {Flow & Coverage & {findings: Finding[], instances: (Figures & {name: string, server: string, cid: number, standsOut: boolean})[],
  *   timeline: Timeline, subject: string, consumer: string, command: string}} FlowDetail
  * @typedef {{seq: string, subject: string, id?: PageLink, deliveries: number, first?: string, next?: string, holder: string, user: string,
  *   server: string}} Pending
