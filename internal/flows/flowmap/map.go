@@ -126,7 +126,7 @@ func draw(r *flows.Report, o *Options) (*Map, error) {
 	return m, nil
 }
 
-// describeChoice says what is not drawn of a graph.
+// describeChoice returns the notes on what is not drawn of a graph.
 func describeChoice(g *graph) []string {
 	nodes := slices.DeleteFunc(slices.Clone(g.nodes), func(n *node) bool { return !n.isDrawn })
 	edges := slices.DeleteFunc(slices.Clone(g.edges), func(e *edge) bool { return !e.isDrawn })

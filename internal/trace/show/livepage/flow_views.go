@@ -22,7 +22,7 @@ const (
 	maxShownInstances = 50
 )
 
-// Coverage says what the figures of a view lack.
+// Coverage lists what the figures of a view lack.
 type Coverage struct {
 	Gaps    []string `json:"gaps"`
 	SeesAll bool     `json:"seesAll"` // no client is missing
