@@ -147,7 +147,7 @@ func TestMessagesRemovedUnreadAreDropped(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
 		c := harness.StartJetStreamCluster(t, harness.JetStreamOptions{Config: flowsAccounts})
 		nc := connectWithName(t, c.Servers[0], "a", "app")
-		s := addStream(t, nc, jetstream.StreamConfig{Name: "S", Subjects: []string{"s.*"}, Replicas: 3, MaxMsgs: 10})
+		s := declareStream(t, nc, jetstream.StreamConfig{Name: "S", Subjects: []string{"s.*"}, Replicas: 3, MaxMsgs: 10})
 		for name, filter := range map[string]string{"all": "", "odd": "s.odd", "none": "s.none"} {
 			testutil.Must(s.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: name, FilterSubject: filter}))
 		}
