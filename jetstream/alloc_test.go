@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/core"
-	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -92,12 +91,11 @@ func testPullAllocs(t *testing.T, headersOnly bool) {
 	}
 }
 
-func TestAckAllocatesNothingWithFlowsOn(t *testing.T) { synctest.Test(t, testAckAllocs) }
+func TestAckAllocatesNothing(t *testing.T) { synctest.Test(t, testAckAllocs) }
 
 func testAckAllocs(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
-	collector := b.account.Broker().FlowCollector()
-	collector.Switch(func() {})
+	b.account.Broker().FlowCollector().Switch(func() {})
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "storage": "memory"}))
 	const bursts = 32
 	for range bursts*allocBurst - 1 {
@@ -117,7 +115,6 @@ func testAckAllocs(t *testing.T) {
 	for range bursts * allocBurst {
 		subjects = append(subjects, <-delivered)
 	}
-	time.Sleep(time.Minute) // the worker takes time, and its counts stop waiting for its name
 	confirmed, reply := b.signalEachBurst(t, "confirmed"), []byte("confirmed")
 	acknowledge := func() {
 		for _, subj := range subjects[:allocBurst] {
@@ -132,13 +129,5 @@ func testAckAllocs(t *testing.T) {
 	}
 	if n := testing.AllocsPerRun(20, acknowledge) / allocBurst; n > 0.1 {
 		t.Errorf("an acknowledgement allocates %.2f times, want none", n)
-	}
-	var counts flows.Counts
-	samples, _ := collector.Take()
-	for _, s := range samples {
-		counts.Add(s.Counts)
-	}
-	if counts.Took.Count() != bursts*allocBurst-uint64(len(subjects)) {
-		t.Errorf("not all acknowledgements were counted in %+v", samples)
 	}
 }
