@@ -136,12 +136,13 @@ func (s *jsCluster) expectHistory() {
 	}
 }
 
+// expectRecordedFlow wants the figures without the published subject, which nothing has declared.
 func (s *jsCluster) expectRecordedFlow() {
 	var r flows.Report
 	q := flows.Query{Since: time.Now().Add(-time.Hour)}
 	harness.RequestJSON(s.t, s.conns[0], api.Prefix+flows.Request, string(must[[]byte](s.t)(json.Marshal(q))), &r)
 	for _, f := range r.Flows {
-		if f.Role == flows.Send && f.Client == "shop" && f.Subject == "news" && f.Messages == 3 {
+		if f.Role == flows.Send && f.Client == "shop" && f.Subject == flows.Other && f.Messages == 3 {
 			return
 		}
 	}
