@@ -5,12 +5,14 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/hex"
+	"strings"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
 
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/flows"
 )
 
 // ConnInfo describes one connection in /connz. [M-3]
@@ -169,9 +171,17 @@ func peerCert(cert *x509.Certificate) *TLSPeerCert {
 	}
 }
 
+// showSubject returns the subject of a subscription without a consumer's filter, which the monitoring port does not show.
+func showSubject(subj string) string {
+	if strings.HasPrefix(subj, flows.FilterPrefix) {
+		return flows.FilterPrefix + ">"
+	}
+	return subj
+}
+
 func subDetail(s *core.Subscription) SubDetail {
 	delivered, limit := s.DeliveryCounts()
-	d := SubDetail{Subject: s.Subject(), Queue: s.Queue(), Sid: s.SID(), Msgs: int64(delivered), Max: int64(limit)}
+	d := SubDetail{Subject: showSubject(s.Subject()), Queue: s.Queue(), Sid: s.SID(), Msgs: int64(delivered), Max: int64(limit)}
 	if c := s.Conn(); c != nil {
 		d.Cid = c.ID()
 	}

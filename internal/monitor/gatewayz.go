@@ -144,6 +144,7 @@ func (l *GatewayLink) fillSubscriptions(accounts []*AccountGatewayz, o *Gatewayz
 		if i < 0 {
 			return
 		}
+		subject = showSubject(subject)
 		if o.AccountSubscriptionsDetail {
 			accounts[i].SubsDetail = append(accounts[i].SubsDetail,
 				SubDetail{Account: account, Subject: subject, Queue: queue, Cid: l.Conn.ID()})

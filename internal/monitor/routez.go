@@ -60,7 +60,7 @@ func (m *Monitor) listSubscriptions(id uint64, o LinkOptions) (list []string, de
 			d.Account = s.Account().Name()
 			detail = append(detail, d)
 		} else {
-			list = append(list, s.Subject())
+			list = append(list, showSubject(s.Subject()))
 		}
 	}
 	return list, detail
