@@ -26,7 +26,7 @@ const (
 	maxPatternBytes  = 256
 	maxPatternsBytes = 32 << 10
 
-	departureBytes = 224 // the memory of a Departure besides its texts
+	departureBytes = 248 // the memory of a Departure besides its texts
 	stringBytes    = 16
 )
 
@@ -34,13 +34,29 @@ const (
 type Departure struct {
 	Account    string     `json:"acc"`
 	Subscriber Subscriber `json:"subscriber"`
-	Patterns   []string   `json:"patterns"` // the subjects of its subscriptions
+	// The subjects of its subscriptions. One without a wildcard is the very subject that was published, and often that of
+	// one person, so only its digest is kept.
+	Patterns []string `json:"patterns"`
+	Digests  []uint64 `json:"digests,omitempty"`
 
 	serial uint64 // 0 if it is from before a restart
 }
 
+// digestLiterals moves the patterns without a wildcard to Digests.
+func (d *Departure) digestLiterals() {
+	var patterns []string
+	for _, p := range d.Patterns {
+		if subject.HasWildcard(p) {
+			patterns = append(patterns, p)
+		} else {
+			d.Digests = append(d.Digests, digestSubject(p))
+		}
+	}
+	d.Patterns = patterns
+}
+
 func (d *Departure) size() int {
-	n := departureBytes + len(d.Subscriber.Name) + len(d.Subscriber.User)
+	n := departureBytes + len(d.Subscriber.Name) + len(d.Subscriber.User) + 8*len(d.Digests)
 	for _, p := range d.Patterns {
 		n += stringBytes + len(p)
 	}
@@ -48,7 +64,8 @@ func (d *Departure) size() int {
 }
 
 func (d *Departure) isRepeatOf(other *Departure) bool {
-	return d.Subscriber.Name == other.Subscriber.Name && d.Subscriber.User == other.Subscriber.User && slices.Equal(d.Patterns, other.Patterns)
+	isSameClient := d.Subscriber.Name == other.Subscriber.Name && d.Subscriber.User == other.Subscriber.User
+	return isSameClient && slices.Equal(d.Patterns, other.Patterns) && slices.Equal(d.Digests, other.Digests)
 }
 
 // departureTable holds the departures of all accounts. When it is full, it evicts the oldest of the fullest account.
@@ -142,6 +159,7 @@ func (h *History) KeepSubscriber(account string, s Subscriber, patterns []string
 	if len(d.Patterns) == 0 {
 		return
 	}
+	d.digestLiterals()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.departures.serial++
@@ -159,13 +177,14 @@ func (h *History) FindSubscriber(account, subj string, by time.Time) (found *Sub
 	}
 	expiry := h.expiryLocked()
 	h.mu.Unlock()
+	digest := digestSubject(subj)
 	for _, d := range list {
 		s := d.Subscriber
 		isRecent := by.Sub(s.Time) < subscriberMemory || s.isOfflineSessionAt(by)
 		if !isRecent || s.Time.After(by) || s.Time.Before(expiry) {
 			continue
 		}
-		if slices.ContainsFunc(d.Patterns, func(p string) bool { return subject.Matches(subj, p) }) {
+		if slices.Contains(d.Digests, digest) || slices.ContainsFunc(d.Patterns, func(p string) bool { return subject.Matches(subj, p) }) {
 			found = ChooseLater(found, &s)
 		}
 	}
@@ -198,6 +217,7 @@ func (h *History) RestoreDepartures(list []*Departure) {
 	defer h.mu.Unlock()
 	for _, d := range list {
 		if d.Subscriber.Time.After(h.ends[d.Account]) {
+			d.digestLiterals() // 0.7.0 has saved them as they are
 			h.departures.add(d)
 			h.chargeLocked()
 		}

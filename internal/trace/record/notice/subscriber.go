@@ -40,7 +40,11 @@ func noteSubscriber(c *core.Conn) {
 		s.SessionEnd = s.Time.Add(holder.SessionLifetime())
 	}
 	for acc, list := range patterns {
-		c.Broker().History().KeepSubscriber(acc.Name(), s, list)
+		// The history of a removed account may end before its clients have closed.
+		isRemoved := s.Why == drops.ClosedUnauthorized || s.Why == drops.ClosedAccountExpired
+		if h := c.Broker().History(); !isRemoved || h.EndOf(acc.Name()).Before(c.StartTime()) {
+			h.KeepSubscriber(acc.Name(), s, list)
+		}
 	}
 }
 
