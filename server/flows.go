@@ -58,6 +58,9 @@ func (s *Server) applyFlows(opts *Options, markKind string) {
 	if opts.MsgTrace.NoFlows {
 		wake = nil
 	}
+	if !s.broker.FlowCollector().IsOn() { // the figures before this have a gap, as after a kill
+		markKind = flows.MarkStart
+	}
 	s.broker.CountFlows(!opts.MsgTrace.NoFlows)
 	s.broker.FlowCollector().Switch(wake)
 	s.broker.FlowCollector().Mark(flows.Mark{Kind: markKind})

@@ -59,11 +59,11 @@ func (a *Account) matchForFlow(published, mapped []byte) *flowMatcher {
 	return x
 }
 
-// namesStream reports whether subj writes to a bucket or reads directly from a stream. Its flow has to keep that name,
+// namesStream reports whether subj writes to a bucket or reads from a stream. Its flow has to keep that name,
 // although a JetStream domain behind a leafnode connection declares one pattern for all its streams.
 func namesStream(subj []byte) bool {
-	request := flows.TrimAPIPrefix(subj)
-	return subject.HasPrefix(request, "$KV.") || (len(request) < len(subj) && subject.HasPrefix(request, flows.DirectGetPrefix))
+	_, isGet := flows.CutGetPrefix(subj)
+	return isGet || subject.HasPrefix(flows.TrimAPIPrefix(subj), "$KV.")
 }
 
 func (x *flowMatcher) release() {

@@ -92,6 +92,8 @@ func (c *codec) patternAndInterest(f *Flow) {
 		transferInteger(c, &x.Form, math.MaxUint32)
 		c.flag(&x.IsKept)
 		c.number(&x.Messages)
+		transferInteger(c, &x.Start, math.MaxUint32)
+		transferInteger(c, &x.End, math.MaxUint32)
 	})
 }
 

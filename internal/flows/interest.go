@@ -4,6 +4,7 @@ package flows
 // that, but not the publisher. So both record a digest of the subscription, and equal digests make a Line.
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -28,6 +29,20 @@ type Interest struct {
 
 	IsKept   bool // see the function IsKept
 	Messages uint64
+	Span     // set in a report, and not in a step, which has its own
+}
+
+// Span is the time from the start of one step to the end of another, in seconds since 1970.
+type Span struct{ Start, End uint32 }
+
+func (s *Span) add(other Span) {
+	s.Start = min(cmp.Or(s.Start, other.Start), cmp.Or(other.Start, s.Start))
+	s.End = max(s.End, other.End)
+}
+
+// overlaps reports whether two spans share some time if one is widened by slack seconds. One that is not set overlaps any.
+func (s Span) overlaps(other Span, slack uint32) bool {
+	return s.End == 0 || other.End == 0 || (s.Start < other.End+slack && other.Start < s.End+slack)
 }
 
 // IsKept reports whether a client's subscription counts as declared, and may be written to disk. Any other is the very
@@ -63,6 +78,7 @@ func AddInterest(list []Interest, x Interest) (_ []Interest, index int) {
 	switch {
 	case index >= 0:
 		list[index].Messages += x.Messages
+		list[index].add(x.Span)
 		list[index].IsKept = list[index].IsKept || x.IsKept
 	case len(list) < MaxInterest:
 		list, index = append(list, x), len(list)

@@ -12,8 +12,17 @@ import (
 // maxLines limits the lines of a report. A subject with n publishers and n subscribers has n² of them.
 const maxLines = 5000
 
-// DirectGetPrefix is between the prefix of the JetStream API and the name of the stream from which a client reads.
-const DirectGetPrefix = "DIRECT.GET."
+// CutGetPrefix returns what follows the verb if subj reads a message from a stream, which is first that stream's name.
+func CutGetPrefix(subj []byte) (rest []byte, isGet bool) {
+	request := TrimAPIPrefix(subj)
+	if len(request) == len(subj) {
+		return nil, false
+	}
+	if rest, isGet = bytes.CutPrefix(request, []byte("DIRECT.GET.")); isGet {
+		return rest, true
+	}
+	return bytes.CutPrefix(request, []byte("STREAM.MSG.GET."))
+}
 
 // TrimAPIPrefix removes "$JS.API." or "$JS.DOMAIN.API." from the start of subj.
 func TrimAPIPrefix(subj []byte) []byte {
@@ -30,12 +39,11 @@ func TrimAPIPrefix(subj []byte) []byte {
 	return subj
 }
 
-// findStreamOfGet returns the stream from which the requests on a pattern read directly, or "".
+// findStreamOfGet returns the stream from which the requests on a pattern read, or "".
 func findStreamOfGet(pattern string) string {
-	request := TrimAPIPrefix([]byte(pattern))
-	rest, isGet := bytes.CutPrefix(request, []byte(DirectGetPrefix))
+	rest, isGet := CutGetPrefix([]byte(pattern))
 	stream, _, _ := cutToken(rest)
-	if !isGet || len(request) == len(pattern) || bytes.ContainsAny(stream, "*>") {
+	if !isGet || bytes.ContainsAny(stream, "*>") {
 		return ""
 	}
 	return string(stream)
@@ -95,10 +103,16 @@ func subscriptionOf(account string, x Interest) subscription {
 	return subscription{cmp.Or(x.Account, account), x.ID, x.Form}
 }
 
+// receiver is a flow, and when it has got messages through one subscription.
+type receiver struct {
+	*Flow
+	Span
+}
+
 // joiner finds the lines of a report.
 type joiner struct {
-	receivers map[subscription][]*Flow
-	byForm    map[subscription][]*Flow // each id is 0
+	receivers map[subscription][]receiver
+	byForm    map[subscription][]receiver // each id is 0
 	streams   map[subscription][]Key
 	imports   map[subscription][]subscription
 	origins   map[[2]Key]Key // by a mirror or source, and its origin's name in that stream's account
@@ -109,7 +123,7 @@ type joiner struct {
 
 func newJoiner(r *Report) *joiner {
 	j := &joiner{
-		receivers: make(map[subscription][]*Flow), byForm: make(map[subscription][]*Flow), streams: make(map[subscription][]Key),
+		receivers: make(map[subscription][]receiver), byForm: make(map[subscription][]receiver), streams: make(map[subscription][]Key),
 		imports: make(map[subscription][]subscription), origins: make(map[[2]Key]Key), lines: make(map[[2]Key]uint64),
 	}
 	for i := range r.Flows {
@@ -135,10 +149,12 @@ func newJoiner(r *Report) *joiner {
 func (j *joiner) addReceiver(f *Flow) {
 	for _, x := range f.Interest {
 		s := subscriptionOf(f.Account, x)
-		j.receivers[s] = append(j.receivers[s], f)
+		j.receivers[s] = append(j.receivers[s], receiver{f, x.Span})
 		s.id = 0
-		if list := j.byForm[s]; len(list) == 0 || list[len(list)-1] != f {
-			j.byForm[s] = append(list, f)
+		if list := j.byForm[s]; len(list) > 0 && list[len(list)-1].Flow == f {
+			list[len(list)-1].add(x.Span)
+		} else {
+			j.byForm[s] = append(list, receiver{f, x.Span})
 		}
 	}
 }
@@ -168,7 +184,7 @@ func (j *joiner) addLinesOf(f *Flow) {
 
 // listDestinations returns how many of the messages of f each flow and stream has got.
 func (j *joiner) listDestinations(f *Flow) map[Key]uint64 {
-	bySubscription := make(map[subscription]uint64)
+	bySubscription := make(map[subscription]Interest)
 	acknowledged := make(map[Key]uint64)
 	for _, x := range f.Interest {
 		s := subscriptionOf(f.Account, x)
@@ -178,15 +194,17 @@ func (j *joiner) listDestinations(f *Flow) map[Key]uint64 {
 		}
 		// The hub of a leafnode applies its imports where the publisher's server does not see it.
 		for _, s := range append([]subscription{s}, j.imports[s]...) {
-			bySubscription[s] = max(bySubscription[s], x.Messages)
+			if x.Messages > bySubscription[s].Messages {
+				bySubscription[s] = x
+			}
 		}
 	}
 	got := make(map[Key]uint64)
-	for s, n := range bySubscription {
+	for s, x := range bySubscription {
 		for _, stream := range j.streams[s] {
-			got[stream] += n
+			got[stream] += x.Messages
 		}
-		j.addShares(got, j.findReceivers(s), n)
+		j.addShares(got, selectPresent(j.findReceivers(s), x.Span), x.Messages)
 	}
 	for stream, n := range acknowledged {
 		got[stream] = max(got[stream], n)
@@ -196,7 +214,7 @@ func (j *joiner) listDestinations(f *Flow) map[Key]uint64 {
 
 // findReceivers returns the flows of a subscription. If either side has had too many to tell apart, the form decides,
 // unless several flows have it.
-func (j *joiner) findReceivers(s subscription) []*Flow {
+func (j *joiner) findReceivers(s subscription) []receiver {
 	if list := j.receivers[s]; list != nil && s.id != 0 {
 		return list
 	}
@@ -207,8 +225,20 @@ func (j *joiner) findReceivers(s subscription) []*Flow {
 	return nil
 }
 
+// selectPresent returns the receivers that had messages while they were sent. If there is none, the messages may have
+// been on their way when a step ended.
+func selectPresent(receivers []receiver, sent Span) (present []receiver) {
+	for _, slack := range [...]uint32{0, 1} {
+		present = slices.DeleteFunc(slices.Clone(receivers), func(r receiver) bool { return !r.overlaps(sent, slack) })
+		if len(present) > 0 {
+			break
+		}
+	}
+	return present
+}
+
 // addShares adds n messages to the receivers of one subscription. The members of a queue group divide them.
-func (j *joiner) addShares(got map[Key]uint64, receivers []*Flow, n uint64) {
+func (j *joiner) addShares(got map[Key]uint64, receivers []receiver, n uint64) {
 	var all uint64
 	for _, f := range receivers {
 		all += f.Messages
@@ -221,7 +251,9 @@ func (j *joiner) addShares(got map[Key]uint64, receivers []*Flow, n uint64) {
 			left -= share
 			all -= f.Messages
 		}
-		got[f.Key] = min(got[f.Key]+share, f.Messages)
+		if share > f.Dropped { // otherwise these may be the very messages that its permissions have denied
+			got[f.Key] = min(got[f.Key]+share, f.Messages)
+		}
 	}
 }
 

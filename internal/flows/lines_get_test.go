@@ -2,11 +2,12 @@ package flows
 
 import "testing"
 
-func TestDirectGetHasLineFromItsStream(t *testing.T) {
+func TestGetHasLineFromItsStream(t *testing.T) {
 	for pattern, want := range map[string]string{
 		"$JS.API.DIRECT.GET.KV_prices.>":     "KV_prices",
 		"$JS.hub.API.DIRECT.GET.KV_prices.>": "KV_prices",
 		"$JS.API.DIRECT.GET.ORDERS":          "ORDERS",
+		"$JS.API.STREAM.MSG.GET.ORDERS":      "ORDERS",
 		"$JS.API.DIRECT.GET.*.>":             "",
 		"$JS.API.STREAM.INFO.ORDERS":         "",
 		"DIRECT.GET.ORDERS":                  "",

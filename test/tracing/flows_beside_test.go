@@ -166,7 +166,8 @@ func (s *besideShop) setUp() {
 	})
 	_, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "prices", Replicas: 3})
 	s.check("create the bucket", err)
-	_, err = js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "files", Replicas: 3})
+	// A replica that lags would deliver a part of an object, and the client does not tell how much.
+	_, err = js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "files"})
 	s.check("create the object store", err)
 	for _, subject := range []string{"orders.>", "$O.files.C.>", "$O.files.M.>"} {
 		harness.WaitUntil(s.t, "midge knows "+subject, func() bool { return harness.HasInterest(s.t, s.midge, subject) })
@@ -245,6 +246,11 @@ func (s *besideShop) runStream() {
 	_, billing := s.connect("billing")
 	pull, err := billing.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Durable: "bills"})
 	s.check("create the pull consumer", err)
+	// A nats-server's response can overtake the consumer's subscription, also on the way to another nats-server.
+	harness.WaitUntil(s.t, "the consumer refuses a malformed pull", func() bool {
+		_, err := billing.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.bills", []byte("{"), time.Second)
+		return err == nil
+	})
 	_, err = pull.Consume(func(m jetstream.Msg) {
 		meta := testutil.Must(m.Metadata())
 		flow := s.noteDelivery("billing", "ORDERS", "bills", meta.NumDelivered == 1)

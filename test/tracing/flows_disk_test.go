@@ -3,7 +3,10 @@ package tracing_test
 // This file tests that flows keep no more than the system does.
 
 import (
+	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -104,6 +107,33 @@ func TestWordsThatTheLastReleaseHasSavedAreFolded(t *testing.T) {
 		t.Skip("the last release saves no words")
 	}
 	nc := harness.Connect(t, harness.StartEmbedded(t, storeConfig(dir)))
-	expectFlows(t, nc, flows.Send, "$G shop (all other) 3; $G shop chat.* 1; $G shop orders.> 2")
+	expectFlows(t, nc, flows.Send, "$G page (all other) 1; $G shop (all other) 5; $G shop chat.* 1")
 	harness.WaitUntil(t, "the file has no words", func() bool { return !isSaved(dir, "alice") && isSaved(dir, "chat.*") })
+}
+
+// [I-35] [I-56]
+func TestSubscribersThatHaveGoneLeaveNoNameOnDisk(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		config := storeConfig(dir) + onDisk + "\naccounts { A { users: [{user: a, password: a}] }, %s }"
+		srv := harness.StartEmbedded(t, fmt.Sprintf(config, "B { users: [{user: b, password: b}] }"))
+		page := connectWithName(t, srv, "a", "page")
+		subscribeAndWait(t, page, "inbox.alice", "chat.*")
+		subscribeAndWait(t, connectWithName(t, srv, "b", "tenant"), "removed.*")
+		page.Close()
+		srv.Reload(t, fmt.Sprintf(config, ""))
+		time.Sleep(time.Minute)
+		srv.Stop(t)
+		var saved []byte
+		filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
+			data, _ := os.ReadFile(path)
+			saved = append(saved, data...)
+			return nil
+		})
+		for text, want := range map[string]bool{"chat.*": true, "alice": false, "removed.*": false} {
+			if strings.Contains(string(saved), text) != want {
+				t.Errorf("%s is on disk: %v", text, !want)
+			}
+		}
+	})
 }

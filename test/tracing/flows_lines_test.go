@@ -155,3 +155,30 @@ func TestLinesGoThroughStreams(t *testing.T) {
 			"A ORDERS → A COPY 3", "A ORDERS → A ALL 3", "A ALL → A mailer mail 1")
 	})
 }
+
+func TestNoLineLeadsToASubscriberOfAnotherTime(t *testing.T) {
+	forEachLink(t, func(t *testing.T, first, second harness.Server) {
+		var sender *nats.Conn
+		for _, name := range []string{"early", "late"} {
+			subscriber := connectWithName(t, second, "a", name)
+			subscribeAndWait(t, subscriber, "news.*")
+			sender = connectWithName(t, first, "a", name+"-desk")
+			send(t, sender, "news.x", 10)
+			time.Sleep(flows.Step)
+			subscriber.Close()
+		}
+		expectLines(t, sender, "A early-desk news.x → A early news.* 10", "A late-desk news.x → A late news.* 10")
+	})
+}
+
+func TestNoLineLeadsToASubscriberThatIsDenied(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		srv := harness.StartEmbedded(t, `accounts { A { users: [{user: a, password: a}, {user: l, password: l, permissions: {subscribe: {deny: "shop.secret"}}}] } }`)
+		subscribeAndWait(t, connectWithName(t, srv, "a", "all"), "shop.>")
+		subscribeAndWait(t, connectWithName(t, srv, "l", "limited"), "shop.>")
+		nc := connectWithName(t, srv, "a", "till")
+		send(t, nc, "shop.secret", 10)
+		send(t, nc, "shop.open", 20)
+		expectLines(t, nc, "A till shop.secret → A all shop.> 10", "A till shop.open → A all shop.> 20", "A till shop.open → A limited shop.> 20")
+	})
+}

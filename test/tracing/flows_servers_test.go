@@ -2,9 +2,12 @@ package tracing_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/midge-nats/midge/internal/flows"
+	"github.com/midge-nats/midge/internal/flows/judge"
 	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
@@ -108,7 +111,7 @@ func TestReloadSwitchesFlows(t *testing.T) {
 		srv.Reload(t, on)
 		expectServers(t, nc, "[S] [] []")
 		send(t, nc, "after", 1)
-		if r := expectFlows(t, nc, flows.Send, "$G shop after 1"); !hasMark(r, flows.MarkReload, "") {
+		if r := expectFlows(t, nc, flows.Send, "$G shop after 1"); !hasMark(r, flows.MarkStart, "") {
 			t.Errorf("the marks are %v", r.Marks)
 		}
 		srv.Reload(t, off)
@@ -130,6 +133,24 @@ func TestAnswerFitsMaxPayload(t *testing.T) {
 		}
 		if total != 200 || !r.Shortened || len(r.Flows) < 2 {
 			t.Errorf("%d messages in %+v", total, r)
+		}
+	})
+}
+
+func TestServerThatHasLostItsFiguresIsNamed(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		srv := harness.StartEmbedded(t, "server_name: S\n")
+		nc := connectWithName(t, srv, "", "shop")
+		send(t, nc, "news", 1)
+		time.Sleep(time.Minute)
+		if gaps := judge.Gaps(askFlows(t, nc, flows.Query{})); len(gaps) > 0 {
+			t.Errorf("a new server has the gaps %q", gaps)
+		}
+		srv.Reload(t, "server_name: S\ntrace { flows: false }")
+		time.Sleep(time.Minute)
+		srv.Reload(t, "server_name: S\n")
+		if gaps := judge.Gaps(askFlows(t, nc, flows.Query{})); len(gaps) != 1 || !strings.Contains(gaps[0], "resumed on S") {
+			t.Errorf("the gaps are %q", gaps)
 		}
 	})
 }

@@ -5,13 +5,14 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/internal/flows"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // All is the filter that every flow passes.
 const All = ">"
 
 // Filter returns a copy of r with the flows and streams that have the name text, with their lines, and with the flows
-// at the other ends of those. If none has that name, a part of a name will do.
+// at the other ends of those. If none has that name, text is taken for a subject, and then for a part of a name.
 func Filter(r *flows.Report, text string) *flows.Report {
 	hasName := func(k flows.Key) bool {
 		return text == "" || text == All || slices.Contains(namesOf(k), text)
@@ -19,6 +20,12 @@ func Filter(r *flows.Report, text string) *flows.Report {
 	isAtLine := func(l flows.Line) bool { return hasName(l.From) || hasName(l.To) }
 	if slices.ContainsFunc(r.Flows, func(f flows.Flow) bool { return hasName(f.Key) }) || slices.ContainsFunc(r.Lines, isAtLine) {
 		return narrow(r, hasName)
+	}
+	overlaps := func(k flows.Key) bool {
+		return k.Subject != flows.Other && flows.HasWord(k.Subject) && subject.Overlaps(k.Subject, text)
+	}
+	if strings.Contains(text, ".") && subject.Valid(text) && slices.ContainsFunc(r.Flows, func(f flows.Flow) bool { return overlaps(f.Key) }) {
+		return narrow(r, overlaps)
 	}
 	part := strings.ToLower(text)
 	return narrow(r, func(k flows.Key) bool {

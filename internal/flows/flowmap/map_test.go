@@ -130,7 +130,7 @@ func TestMapHasTheLinesOfTheReport(t *testing.T) {
 func TestDirectReadsAreALine(t *testing.T) {
 	r := reportOf("web:$JS.API.DIRECT.GET.KV_A.> -")
 	r.Lines = []flows.Line{{From: flows.Key{Stream: "KV_A"}, To: r.Flows[0].Key, Messages: 1}}
-	if got := describe(pictureOf(r, &Options{})); got != "KV_A→[direct reads]→web" {
+	if got := describe(pictureOf(r, &Options{})); got != "KV_A→[reads]→web" {
 		t.Errorf("the map has %s", got)
 	}
 }
@@ -254,6 +254,15 @@ func TestFileHasGapsAndFollowsTheFilter(t *testing.T) {
 	} {
 		if strings.Contains(page.String(), text) != want {
 			t.Errorf("the page has %q: %v", text, !want)
+		}
+	}
+}
+
+func TestFilterMayBeASubject(t *testing.T) {
+	r := reportOf("web:shop.*.paid -", "batch:ord.new -", "log:> -")
+	for filter, want := range map[string]string{"shop.acme.paid": "web", "ord.>": "batch", "*.new": "batch", "hop.": "web"} {
+		if got := Filter(r, filter).Flows; len(got) != 1 || got[0].Client != want {
+			t.Errorf("%s selects %v", filter, got)
 		}
 	}
 }

@@ -167,7 +167,7 @@ func (p *picture) listSubjects(lines []flows.Line) (rows []text) {
 		case l.To.Role == flows.Receive:
 			row = p.linkTo(l.To, "republished to "+l.To.Subject)
 		case l.To.Role == flows.Send:
-			row = p.linkTo(l.To, "direct reads")
+			row = p.linkTo(l.To, "reads")
 		case l.To.Role == "":
 			row.Text = "copies"
 		case l.To.Consumer == judge.Ephemeral:

@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/flows"
@@ -10,12 +11,15 @@ import (
 // flows.Other.
 const (
 	maxClientFlows  = 250
-	maxAccountFlows = 1000
+	maxAccountFlows = 2000
 	maxServerFlows  = 10_000
 	// minAccountFlows is what an account may have, however many the others have.
 	minAccountFlows = 20
 	// maxIdleTime is how long a flow keeps its place without a message.
 	maxIdleTime = time.Hour
+	// Each application makes several calls of the JetStream API when it starts. They get no more than half of an account's
+	// places, and soon give them up.
+	maxIdleCallTime = time.Minute
 )
 
 // client names the connections that share their flows.
@@ -49,6 +53,12 @@ func withSubject(key flows.Key, subject string) flows.Key {
 	return key
 }
 
+// isCall reports whether a flow is one of requests that manage JetStream.
+func isCall(key flows.Key) bool {
+	_, isGet := flows.CutGetPrefix([]byte(key.Subject))
+	return strings.HasPrefix(key.Subject, "$JS.") && !isGet
+}
+
 // admit gives f the key under which it counts.
 func (a *admission) admit(f *flows.Flow, now time.Time) {
 	if a.mustFold(f) {
@@ -80,7 +90,11 @@ func (a *admission) tryAdd(f *flows.Flow, now time.Time, hasClientRoom bool) boo
 	if !isKnown {
 		n, fails := a.byAccount[f.Account], f.HasFailures()
 		hasServerRoom := len(a.admitted) < flows.WithReserve(maxServerFlows, fails) || n < flows.WithReserve(minAccountFlows, fails)
-		if !hasClientRoom || n >= flows.WithReserve(maxAccountFlows, fails) || !hasServerRoom {
+		limit := maxAccountFlows
+		if isCall(f.Key) {
+			limit /= 2
+		}
+		if !hasClientRoom || n >= flows.WithReserve(limit, fails) || !hasServerRoom {
 			return false
 		}
 		a.byAccount[f.Account]++
@@ -98,7 +112,8 @@ func (a *admission) tryAdd(f *flows.Flow, now time.Time, hasClientRoom bool) boo
 // expire frees the places of the flows that were idle for too long, or whose account's history has ended since.
 func (a *admission) expire(now time.Time, endOf func(account string) time.Time) {
 	for key, x := range a.admitted {
-		if now.Sub(x.lastSeen) <= maxIdleTime && !x.lastSeen.Before(endOf(key.Account)) {
+		idle := now.Sub(x.lastSeen)
+		if idle <= maxIdleTime && (idle <= maxIdleCallTime || !isCall(key)) && !x.lastSeen.Before(endOf(key.Account)) {
 			continue
 		}
 		delete(a.admitted, key)

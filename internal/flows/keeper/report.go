@@ -59,7 +59,8 @@ func (k *Keeper) Report(q *flows.Query, pointLength time.Duration, includes func
 func (k *Keeper) listSteps(includes func(account string) bool) (all steps, oldest time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	oldest = k.started
+	age, _ := k.maxAge()
+	oldest = later(k.started, time.Now().Add(-age))
 	for account, l := range k.kept {
 		if len(l) > 0 && includes(account) {
 			all, oldest = append(all, l...), earlier(oldest, l[0].start)
@@ -102,6 +103,9 @@ func (b *reportBuilder) addStep(s step) {
 		f.Counts = scale(f.Counts, share)
 		for j := range f.Instances {
 			f.Instances[j].Counts = scale(f.Instances[j].Counts, share)
+		}
+		for j := range f.Interest {
+			f.Interest[j].Span = flows.Span{Start: uint32(s.start.Unix()), End: uint32(s.end.Unix())}
 		}
 		if s.start.Before(b.middle) {
 			f.WaitedEarly = f.Waited

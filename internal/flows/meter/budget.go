@@ -16,7 +16,7 @@ const (
 // About what the parts of a meter take.
 const (
 	flowBytes     = 384
-	interestBytes = 56
+	interestBytes = 64
 	timeBytes     = 32
 	bucketBytes   = 272
 )
