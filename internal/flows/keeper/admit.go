@@ -53,10 +53,13 @@ func withSubject(key flows.Key, subject string) flows.Key {
 	return key
 }
 
+// otherCalls is the subject of the calls that get no place. Unlike flows.Other, it keeps them off the map.
+const otherCalls = "$JS.>"
+
 // isCall reports whether a flow is one of requests that manage JetStream.
 func isCall(key flows.Key) bool {
 	_, isGet := flows.CutGetPrefix([]byte(key.Subject))
-	return strings.HasPrefix(key.Subject, "$JS.") && !isGet
+	return strings.HasPrefix(key.Subject, "$JS.") && !isGet && key.Subject != otherCalls
 }
 
 // admit gives f the key under which it counts.
@@ -69,9 +72,13 @@ func (a *admission) admit(f *flows.Flow, now time.Time) {
 	if isWhole && a.tryAdd(f, now, hasClientRoom) {
 		return
 	}
-	f.Key, f.Pattern = f.RestOfClient(), flows.Pattern{}
+	if isCall(f.Key) {
+		f.Subject, f.Pattern = otherCalls, flows.Pattern{Declared: otherCalls, IsExact: true}
+	} else {
+		f.Key, f.Pattern = f.RestOfClient(), flows.Pattern{}
+	}
 	if !a.tryAdd(f, now, true) {
-		f.Key = f.RestOfAccount()
+		f.Key, f.Pattern = f.RestOfAccount(), flows.Pattern{}
 	}
 }
 

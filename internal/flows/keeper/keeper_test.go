@@ -430,3 +430,20 @@ func FuzzParseRecords(f *testing.F) {
 		}
 	})
 }
+
+func TestCallsOfStartingApplicationsLeaveRoomForTheirWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := start(t, "", "")
+		const numApps = 200
+		for i := range 2 * maxAccountFlows {
+			x.count("A", fmt.Sprint("app", i%numApps), fmt.Sprint("$JS.API.STREAM.INFO.S", i))
+		}
+		for i := range numApps {
+			x.count("A", fmt.Sprint("app", i), "orders")
+		}
+		got := x.messages(flows.Query{})
+		if got["A app199 orders"] != 1 || got["A app199 $JS.>"] != maxAccountFlows*3/2/numApps {
+			t.Errorf("the last application has %d orders and %d further calls", got["A app199 orders"], got["A app199 $JS.>"])
+		}
+	})
+}
