@@ -40,7 +40,8 @@ func (s *Span) add(other Span) {
 	s.End = max(s.End, other.End)
 }
 
-// overlaps reports whether two spans share some time if one is widened by slack seconds. One that is not set overlaps any.
+// overlaps reports whether two spans share some time if one is widened by slack seconds. One that is not set
+// overlaps any.
 func (s Span) overlaps(other Span, slack uint32) bool {
 	return s.End == 0 || other.End == 0 || (s.Start < other.End+slack && other.Start < s.End+slack)
 }

@@ -13,12 +13,12 @@ import (
 const maxLines = 5000
 
 // CutGetPrefix returns what follows the verb if subj reads a message from a stream, which is first that stream's name.
-func CutGetPrefix(subj []byte) (rest []byte, isGet bool) {
+func CutGetPrefix(subj []byte) ([]byte, bool) {
 	request := TrimAPIPrefix(subj)
 	if len(request) == len(subj) {
 		return nil, false
 	}
-	if rest, isGet = bytes.CutPrefix(request, []byte("DIRECT.GET.")); isGet {
+	if rest, isGet := bytes.CutPrefix(request, []byte("DIRECT.GET.")); isGet {
 		return rest, true
 	}
 	return bytes.CutPrefix(request, []byte("STREAM.MSG.GET."))

@@ -171,7 +171,7 @@ func peerCert(cert *x509.Certificate) *TLSPeerCert {
 	}
 }
 
-// showSubject returns the subject of a subscription without a consumer's filter, which the monitoring port does not show.
+// showSubject hides a consumer's filter in the subject of a subscription, because the monitoring port has no login.
 func showSubject(subj string) string {
 	if strings.HasPrefix(subj, flows.FilterPrefix) {
 		return flows.FilterPrefix + ">"

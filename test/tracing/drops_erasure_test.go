@@ -214,7 +214,7 @@ func TestPurgeErasesHistoryWithoutJetStream(t *testing.T) {
 		dropAs(t, srv, "a", "former.tenant")
 		dropAs(t, srv, "b", "other")
 		nc := connectAs(t, srv, "a")
-		harness.Subscribe(t, nc, "former.subscriber")
+		harness.Subscribe(t, nc, "former.subscriber.*")
 		nc.Close()
 	}
 	harness.WaitUntil(t, "each disk has the subscriber", func() bool { return len(listFilesWith(dir, "former.subscriber")) >= 3 })

@@ -173,7 +173,8 @@ func TestNoLineLeadsToASubscriberOfAnotherTime(t *testing.T) {
 
 func TestNoLineLeadsToASubscriberThatIsDenied(t *testing.T) {
 	harness.Simulate(t, func(t *testing.T) {
-		srv := harness.StartEmbedded(t, `accounts { A { users: [{user: a, password: a}, {user: l, password: l, permissions: {subscribe: {deny: "shop.secret"}}}] } }`)
+		const limited = `{user: l, password: l, permissions: {subscribe: {deny: "shop.secret"}}}`
+		srv := harness.StartEmbedded(t, "accounts { A { users: [{user: a, password: a}, "+limited+"] } }")
 		subscribeAndWait(t, connectWithName(t, srv, "a", "all"), "shop.>")
 		subscribeAndWait(t, connectWithName(t, srv, "l", "limited"), "shop.>")
 		nc := connectWithName(t, srv, "a", "till")

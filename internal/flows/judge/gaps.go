@@ -24,7 +24,8 @@ func Gaps(reports ...*flows.Report) []string {
 		unanswered = append(unanswered, r.Unanswered...)
 		notCounted = append(notCounted, r.NotCounted...)
 		late = append(late, listLateServers(r)...)
-		isOverflowing = isOverflowing || (!r.Restricted && slices.ContainsFunc(r.Flows, func(f flows.Flow) bool { return f.Key == f.RestOfAccount() && f.Messages > 0 }))
+		isRest := func(f flows.Flow) bool { return f.Key == f.RestOfAccount() && f.Messages > 0 }
+		isOverflowing = isOverflowing || (!r.Restricted && slices.ContainsFunc(r.Flows, isRest))
 		isRestricted = isRestricted || r.Restricted
 		isShortened = isShortened || r.Shortened
 		isSampled = isSampled || slices.ContainsFunc(r.Flows, func(f flows.Flow) bool { return f.Sampled })
@@ -45,8 +46,8 @@ func Gaps(reports ...*flows.Report) []string {
 	return gaps
 }
 
-// listLateServers returns the servers that have started after the first step of r, unless they had saved their flows when
-// they stopped.
+// listLateServers returns the servers that have started after the first steps of r, unless they had saved their flows
+// when they stopped.
 func listLateServers(r *flows.Report) (names []string) {
 	hasSaved := make(map[string]bool)
 	for _, m := range r.Marks {

@@ -17,8 +17,8 @@ const (
 	minAccountFlows = 20
 	// maxIdleTime is how long a flow keeps its place without a message.
 	maxIdleTime = time.Hour
-	// Each application makes several calls of the JetStream API when it starts. They get no more than half of an account's
-	// places, and soon give them up.
+	// Each application makes several calls of the JetStream API when it starts. They get no more than half of an
+	// account's places, and soon give them up.
 	maxIdleCallTime = time.Minute
 )
 

@@ -34,8 +34,8 @@ const (
 type Departure struct {
 	Account    string     `json:"acc"`
 	Subscriber Subscriber `json:"subscriber"`
-	// The subjects of its subscriptions. One without a wildcard is the very subject that was published, and often that of
-	// one person, so only its digest is kept.
+	// The subjects of its subscriptions. One without a wildcard is the very subject that was published, and often
+	// that of one person, so only its digest is kept.
 	Patterns []string `json:"patterns"`
 	Digests  []uint64 `json:"digests,omitempty"`
 
