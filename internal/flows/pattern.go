@@ -11,7 +11,7 @@ import (
 // MaxWords is how many subjects stay apart under one declared pattern.
 const MaxWords = 8
 
-// FilterPrefix, followed by the filter of a durable consumer, is a subject that carries no messages. The consumer
+// FilterPrefix and the filter of a durable consumer make a subject that carries no messages. The consumer
 // subscribes to it, so that the servers of the publishers learn the filter.
 const FilterPrefix = "$JS.FILTER."
 
