@@ -38,9 +38,10 @@ var traceFields = optionDecoders[Options]{
 		boolOption(func(*Options) *bool { return &isOn })(d, o, f)
 		o.MsgTrace.NoFlows = !isOn
 	},
-	"redact":  decodeRedactedHeaders,
-	"sample":  decodeTraceSamples,
-	"history": blockOption(&historyFields, func(o *Options) *HistoryOpts { return &o.MsgTrace.History }, unknownField),
+	"expected": decodeExpectedFindings,
+	"redact":   decodeRedactedHeaders,
+	"sample":   decodeTraceSamples,
+	"history":  blockOption(&historyFields, func(o *Options) *HistoryOpts { return &o.MsgTrace.History }, unknownField),
 	"jetstream": func(d *decoder, o *Options, f *field) {
 		switch v := f.Node.Value.(type) {
 		case string:
@@ -108,6 +109,26 @@ var traceSampleFields = optionDecoders[TraceSample]{
 	"slower":  durationOption(func(s *TraceSample) *time.Duration { return &s.Slower }),
 
 	"response_timeout": durationOption(func(s *TraceSample) *time.Duration { return &s.ResponseTimeout }),
+}
+
+func decodeExpectedFindings(d *decoder, o *Options, f *field) {
+	for _, n := range d.decodeListOfMaps(f, "expected should", "expected entry") {
+		var e ExpectedFinding
+		before := len(d.problems)
+		decodeBlock(d, expectedFindingFields, &e, n.Value.(*tree), unknownField)
+		if len(d.problems) == before {
+			d.failOnError(n.ErrorPos(), e.check())
+		}
+		o.MsgTrace.Expected = append(o.MsgTrace.Expected, e)
+	}
+}
+
+var expectedFindingFields = optionDecoders[ExpectedFinding]{
+	"account":  stringOption(func(e *ExpectedFinding) *string { return &e.Account }),
+	"kind":     stringOption(func(e *ExpectedFinding) *string { return &e.Kind }),
+	"subject":  stringOption(func(e *ExpectedFinding) *string { return &e.Subject }),
+	"stream":   stringOption(func(e *ExpectedFinding) *string { return &e.Stream }),
+	"consumer": stringOption(func(e *ExpectedFinding) *string { return &e.Consumer }),
 }
 
 // checkDuplicateTraceBlocks reports an error if a duplicate key in t overrides a trace block that sets view or redact.

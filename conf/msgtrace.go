@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/trace"
@@ -46,6 +47,33 @@ type MsgTraceOpts struct {
 	History HistoryOpts
 	// NoFlows turns off the counting of flows.
 	NoFlows bool
+	// Expected names the findings that are listed apart, and raise nothing.
+	Expected []ExpectedFinding
+}
+
+const maxExpectedFindings = 1000
+
+// ExpectedFinding names findings of one kind. An empty Subject, Stream or Consumer matches any. [I-57]
+type ExpectedFinding struct {
+	Account  string // empty for a finding about a server
+	Kind     string
+	Subject  string // may contain wildcards
+	Stream   string
+	Consumer string
+}
+
+func (e *ExpectedFinding) check() error {
+	var kinds []string
+	for _, k := range flows.FindingKinds {
+		kinds = append(kinds, string(k))
+	}
+	switch {
+	case !slices.Contains(kinds, e.Kind):
+		return fmt.Errorf("the kind of an expected finding is one of %s, and not %q", strings.Join(kinds, ", "), e.Kind)
+	case e.Subject != "" && !subject.Valid(e.Subject):
+		return fmt.Errorf("the subject %q of an expected finding is not valid", e.Subject)
+	}
+	return nil
 }
 
 // TraceSample selects messages that are traced for the OTLP export and the live page. [D-26]
@@ -130,6 +158,7 @@ func (o *Options) checkMsgTrace() error {
 	report("trace.sample", checkList(t.Sample, maxTraceSamples, func(s TraceSample) error {
 		return cmp.Or(s.check(), o.checkAccountReference(s.Account))
 	}))
+	report("trace.expected", checkList(t.Expected, maxExpectedFindings, func(e ExpectedFinding) error { return e.check() }))
 	report("trace.history", o.checkHistory())
 	for _, a := range o.Accounts {
 		report("accounts."+a.Name+".msg_trace", checkTraceView(a.TraceView))

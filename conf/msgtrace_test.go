@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,6 +48,40 @@ func TestMsgTraceMistakes(t *testing.T) {
 	}
 }
 
+// [I-57]
+func TestExpectedFindings(t *testing.T) {
+	const before = `trace { expected: [
+		{account: SHOP, kind: stuck, stream: JOBS, consumer: night}
+		{account: SHOP, kind: no_response, subject: "registry.>"}
+		`
+	o, _, err := Parse(before+"{kind: login}\n] }", "t.conf")
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.SetDefaults()
+	want := []ExpectedFinding{
+		{Account: "SHOP", Kind: "stuck", Stream: "JOBS", Consumer: "night"},
+		{Account: "SHOP", Kind: "no_response", Subject: "registry.>"},
+		{Kind: "login"},
+	}
+	if err := o.Validate(); err != nil || !slices.Equal(o.MsgTrace.Expected, want) {
+		t.Errorf("got %+v, %v; want %+v", o.MsgTrace.Expected, err, want)
+	}
+	for entry, want := range map[string]string{
+		`{account: SHOP}`:                 "is one of given_up, removed,",
+		`{account: SHOP, kind: stuk}`:     `and not "stuk"`,
+		`{kind: unread, subject: "a..b"}`: `the subject "a..b"`,
+		`{kind: limit, straem: JOBS}`:     "straem",
+		`{kind: limit, stream: [JOBS]}`:   "stream",
+		`limit`:                           "expected entry",
+	} {
+		_, _, err := Parse(before+entry+"\n] }", "t.conf")
+		if err == nil || !strings.HasPrefix(err.Error(), "t.conf:4:") || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want line 4 and %q", entry, err, want)
+		}
+	}
+}
+
 func TestMsgTraceOfEmbeddedOptionsIsValidated(t *testing.T) {
 	for i, o := range []*Options{
 		{MsgTrace: MsgTraceOpts{View: 3}},
@@ -54,6 +89,7 @@ func TestMsgTraceOfEmbeddedOptionsIsValidated(t *testing.T) {
 		{MsgTrace: MsgTraceOpts{Insiders: []string{""}}},
 		{MsgTrace: MsgTraceOpts{Redact: []string{"a*b"}}},
 		{MsgTrace: MsgTraceOpts{Sample: []TraceSample{{Account: GlobalAccount, Subject: "a", Rate: -1}}}},
+		{MsgTrace: MsgTraceOpts{Expected: []ExpectedFinding{{Kind: "stuk"}}}},
 		{Accounts: []*Account{{Name: "A", TraceView: 9}}},
 	} {
 		o.SetDefaults()

@@ -459,8 +459,16 @@ var exampleValues = map[string]map[string]string{
 		"insiders":  `[OPS, "APP/alice"]`,
 		"redact":    `[Authorization, "X-Api-*", "!X-Tenant"]`,
 		"sample":    `[{ account: APP, subject: "orders.>" }]`,
+		"expected":  `[{ account: APP, kind: limit, stream: JOBS }]`,
 		"flows":     `false`,
 		"history":   `{ max_memory: 16MB }`,
+	},
+	"expected": {
+		"account":  `APP`,
+		"kind":     `limit`,
+		"subject":  `"jobs.>"`,
+		"stream":   `JOBS`,
+		"consumer": `night`,
 	},
 	"sample": {
 		"account":          `APP`,

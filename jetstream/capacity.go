@@ -3,6 +3,7 @@ package jetstream
 import (
 	"fmt"
 
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
@@ -27,6 +28,18 @@ func (e *Engine) SetCapacity(c Capacity) { e.capacity.Store(&c) }
 // UnusedStoreBytes returns how much of max_file_store the streams leave. It may be negative.
 func (e *Engine) UnusedStoreBytes() int64 {
 	return e.storageLimit(api.FileStorage) - e.diskBytes.Load()
+}
+
+// measureAvailableBytes returns api.Jsz.AvailableBytes.
+func (e *Engine) measureAvailableBytes() map[api.Storage]int64 {
+	available := make(map[api.Storage]int64)
+	if e.opts.FreeBytes != nil {
+		available[api.FileStorage] = e.reserve.usableBytes(e.opts.FreeBytes(e.stateDir))
+	}
+	if n := memlimit.Headroom(); n != memlimit.None {
+		available[api.MemoryStorage] = max(n, 0)
+	}
+	return available
 }
 
 // storageLimit returns the server's limit on the messages in a kind of storage in bytes, or 0 if there is none.

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -65,5 +66,27 @@ func TestSizeOfZeroRefusesOnlyNewStreams(t *testing.T) {
 	must(t, err)
 	if c := b.engine.Varz().Config; c.MaxMemory != 0 || c.MaxStore != 0 || !b.logged.Has("'APP > S' keeps working although max_file_store is 0") {
 		t.Errorf("the server reports %+v, and logs:\n%s", c, b.logged)
+	}
+}
+
+// A clustered server refuses messages while an eighth of a small disk is still free. [J-70]
+func TestUsableBytesEndWhenMessagesAreRefused(t *testing.T) {
+	const size = 80 << 20
+	var free int64
+	r := newDiskReserve(diskReserveOptions{
+		FS: vfs.NewMem(), Dir: "data", FreeBytes: func() int64 { return free }, UsedBytes: func() int64 { return size - free },
+	})
+	for free = size; free > 0; free -= 1 << 20 {
+		r.checkSpace()
+		if got, want := r.usableBytes(free), max(free-size/8, 0); got != want || (got > 0 && !r.admitBytes(1000)) {
+			t.Fatalf("of %d free bytes, %d are usable, want %d; messages are refused: %v", free, got, want, r.isFull())
+		}
+	}
+}
+
+func TestStandaloneServerCanUseItsWholeDisk(t *testing.T) {
+	b := startBench(t, vfs.NewMem(), func(o *Options) { o.FreeBytes = func(string) int64 { return 1 << 30 } })
+	if got := b.engine.Jsz(api.JszOptions{}).AvailableBytes; got[api.FileStorage] != 1<<30 {
+		t.Errorf("available: %v", got)
 	}
 }

@@ -46,6 +46,7 @@ func (e *Engine) Varz() api.Varz {
 // Jsz returns the /jsz page. [J-57]
 func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 	p := &api.Jsz{ServerStats: e.stats(), Config: e.config(), Limits: e.limits.Load().Shown(), Meta: e.describeMetaGroup()}
+	p.AvailableBytes = e.measureAvailableBytes()
 	accounts := e.accountList()
 	slices.SortFunc(accounts, func(a, b *account) int { return cmp.Compare(a.name, b.name) })
 	led := 0

@@ -18,6 +18,8 @@ const (
 	maxReportedProblems = 20  // of each kind, so that a frequent kind does not hide a rare one
 )
 
+var unopenedStream = diagnosis.Leaderless{OfflineReason: "the stream could not be opened"}
+
 // reportCauses diagnoses the consumers of the streams that this server leads. [I-14]
 func (e *Engine) reportCauses(accounts []*account, addsProblems bool) *api.CauseReport {
 	report, stuck := new(api.CauseReport), stuckList{byCause: make(map[api.Cause][]api.StuckConsumer)}
@@ -48,13 +50,13 @@ func (e *Engine) reportCauses(accounts []*account, addsProblems bool) *api.Cause
 			}
 		}
 		for _, name := range acc.listOfflineStreams() { // each counts once, because its consumers are unknown
-			add(api.ConsumerSummary{Stream: name, Diagnosis: diagnosis.Leaderless{OfflineReason: "the stream could not be opened"}.Diagnose()})
+			add(api.ConsumerSummary{Stream: name, Diagnosis: unopenedStream.Diagnose()})
 		}
 		for _, s := range acc.sortedStreams() {
 			if !acc.isStreamLeader(s) {
-				if d, n := acc.diagnoseFollower(s); n > 0 {
-					counts[api.CauseNoLeader] += n
-					stuck.add(api.StuckConsumer{Account: acc.name, ConsumerSummary: api.ConsumerSummary{Stream: s.Name, Diagnosis: d}})
+				if l, ok := acc.findLeaderless(s); ok && acc.replica(s).NumConsumersIfFollower() > 0 {
+					counts[api.CauseNoLeader] += acc.replica(s).NumConsumersIfFollower()
+					stuck.add(api.StuckConsumer{Account: acc.name, ConsumerSummary: api.ConsumerSummary{Stream: s.Name, Diagnosis: l.Diagnose()}})
 				}
 				continue
 			}
@@ -85,14 +87,7 @@ func (e *Engine) reportCauses(accounts []*account, addsProblems bool) *api.Cause
 // addStreamsOfMissingServers adds the streams that have no server left to report them. Each counts once, because its
 // consumers are unknown.
 func (e *Engine) addStreamsOfMissingServers(report *api.CauseReport, stuck *stuckList) {
-	ce := e.cluster.Load()
-	if ce == nil || !ce.reportsForMissingServers() {
-		return
-	}
-	all := ce.assignments.All()
-	maps.DeleteFunc(all, func(_ meta.Key, a *meta.Assignment) bool {
-		return !a.IsLive() || len(ce.listMissing(a.Members)) < len(a.Members)
-	})
+	all := e.findStreamsOfMissingServers()
 	byName := func(a, b meta.Key) int {
 		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream))
 	}
@@ -107,10 +102,23 @@ func (e *Engine) addStreamsOfMissingServers(report *api.CauseReport, stuck *stuc
 			report.Accounts = append(report.Accounts, entry)
 		}
 		report.Accounts[i].Counts[api.CauseNoLeader]++
-		members := slices.Sorted(slices.Values(all[k].Members))
-		d := diagnosis.Leaderless{Servers: len(members), Missing: members}.Diagnose()
-		stuck.add(api.StuckConsumer{Account: k.Account, ConsumerSummary: api.ConsumerSummary{Stream: k.Stream, Diagnosis: d}})
+		stuck.add(api.StuckConsumer{Account: k.Account, ConsumerSummary: api.ConsumerSummary{Stream: k.Stream, Diagnosis: all[k].Diagnose()}})
 	}
+}
+
+// findStreamsOfMissingServers returns the streams that have no server left, if this is the one that reports them.
+func (e *Engine) findStreamsOfMissingServers() map[meta.Key]diagnosis.Leaderless {
+	ce := e.cluster.Load()
+	if ce == nil || !ce.reportsForMissingServers() {
+		return nil
+	}
+	found := make(map[meta.Key]diagnosis.Leaderless)
+	for k, a := range ce.assignments.All() {
+		if a.IsLive() && len(ce.listMissing(a.Members)) == len(a.Members) {
+			found[k] = diagnosis.Leaderless{Servers: len(a.Members), Missing: slices.Sorted(slices.Values(a.Members))}
+		}
+	}
+	return found
 }
 
 // reportsForMissingServers is true on one server, so that the sum over all is right: the meta leader or, if there is
@@ -172,22 +180,19 @@ func (l *stuckList) takeInTurn() (list []api.StuckConsumer) {
 	return list
 }
 
-// diagnoseFollower returns the number of consumers of a stream without a leader. It returns 0 if there is a leader, or
-// if another replica reports them, so that the sum over all servers is right.
-func (acc *account) diagnoseFollower(s *stream.Stream) (d api.Diagnosis, numConsumers int) {
+// findLeaderless describes a stream without a leader. It reports false if there is one, or if another replica reports
+// the stream, so that the sum over all servers is right.
+func (acc *account) findLeaderless(s *stream.Stream) (l diagnosis.Leaderless, ok bool) {
 	rep, a := acc.replica(s), acc.assignment(s.Name)
 	if rep == nil || !a.IsLive() {
-		return d, 0
+		return l, false
 	}
-	l := acc.describeLeaderless(s.Name)
+	l = acc.describeLeaderless(s.Name)
 	if leader := rep.Leadership().Leader; leader != "" && !slices.Contains(l.Missing, leader) {
-		return d, 0
+		return l, false
 	}
 	first := slices.IndexFunc(a.Members, func(server string) bool { return !slices.Contains(l.Missing, server) })
-	if first < 0 || a.Members[first] != acc.engine.opts.ServerName {
-		return d, 0
-	}
-	return l.Diagnose(), rep.NumConsumersIfFollower()
+	return l, first >= 0 && a.Members[first] == acc.engine.opts.ServerName
 }
 
 // explainForOperator explains one consumer with its pending messages. It returns nil unless this server leads its

@@ -324,6 +324,7 @@ func (r *request) respond(resp response, err *api.Error) {
 		api.RemoveExtensions(resp)
 	}
 	r.updateStats(err)
+	r.noteIfAtLimit(err)
 	body, jsonErr := json.Marshal(resp)
 	if jsonErr != nil {
 		r.engine.log.Errorf("JetStream response to %s: %v", r.subject, jsonErr)

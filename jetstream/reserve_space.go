@@ -46,6 +46,17 @@ type diskSpace struct {
 // isFull reports whether the server has to refuse new messages.
 func (r *diskReserve) isFull() bool { return r.space.full.Load() }
 
+// usableBytes returns how many of the disk's free bytes can be written before the server refuses messages.
+func (r *diskReserve) usableBytes(free int64) int64 {
+	switch {
+	case r.isFull():
+		return 0
+	case r.opt.FreeBytes == nil:
+		return free
+	}
+	return max(free-max(headroom(free, r.opt.UsedBytes()), r.space.scratchBytes.Load()), 0)
+}
+
 // admitBytes reports whether a stream's leader may accept more messages. The size argument is the total bytes of the
 // messages that have not been written yet.
 func (r *diskReserve) admitBytes(size int64) bool {

@@ -98,12 +98,13 @@ func (s *Server) newFlowsFile(opts *Options, disk *history.DiskOptions) *keeper.
 func (s *Server) reportFlows(q *flows.Query, pointLength time.Duration, includes func(account string) bool) (*flows.Report, error) {
 	opts := s.getOpts()
 	if opts.MsgTrace.NoFlows {
-		return &flows.Report{NotCounted: []string{s.Name()}}, nil
+		return &flows.Report{NotCounted: []string{s.Name()}, Facts: s.listFacts(q, includes)}, nil
 	}
 	r, err := s.flows.Report(q, pointLength, includes)
 	if err != nil {
 		return nil, err
 	}
+	r.Facts = s.listFacts(q, includes)
 	for i := range r.Flows {
 		if f := &r.Flows[i]; f.Stream != "" {
 			f.Domain = opts.JetStreamDomain

@@ -44,7 +44,7 @@ type historyDiskSettings struct {
 // newDropFinder returns the service that searches the histories of all servers. [I-23]
 func (s *Server) newDropFinder() *history.Finder {
 	return history.NewFinder(history.Server{
-		Broker: s.broker, Name: s.Name(), Flows: s.reportFlows, SweepFlows: s.flows.Sweep,
+		Broker: s.broker, Name: s.Name(), Flows: s.reportFlows, Judge: s.judge, SweepFlows: s.flows.Sweep,
 		UnreachableHubs: func(account string) []drops.Gap { return listGaps("the hub at ", s.leafnodes.UnreachableHubs(account)) },
 		Settings: func() history.Settings {
 			opts := s.getOpts()

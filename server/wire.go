@@ -68,6 +68,7 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 		LeafOptions: s.leafnodeVarz, Interest: s.linkInterest, Streams: s.jetStreamMonitorSource,
 		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, MQTTPort: s.mqttPort, IsLameDuck: s.isDraining,
 		OCSPCache: s.ocspCacheInfo, TraceDomainNotices: s.traceDomainNotices, CheckLeafRemotes: s.checkLeafRemotes, CheckOperators: s.checkOperators,
+		Findings: s.countFindings,
 	})
 	s.routes, err = s.newRoutes(opts)
 	if err != nil {

@@ -17,6 +17,8 @@ import (
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/flows"
+	"github.com/midge-nats/midge/internal/flows/summary"
 	"github.com/midge-nats/midge/internal/trace/judge/diagnosis/report"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -147,6 +149,13 @@ func (f *consumerFlags) listConsumers(ctx context.Context, client *jsclient.Clie
 		return nil, err
 	}
 	list.Stale = isStale
+	if f.jetStream.domain != "" || f.jetStream.apiPrefix != "" { // the findings would be those of other streams
+		return list, nil
+	}
+	// A nats-server has no findings, and a user need not be allowed to ask for them.
+	if r, err := client.Flows(ctx, flows.Query{Findings: true}); err == nil {
+		list.Verdict, list.HasAllFindings = r.Verdict, r.Findings != nil && summary.SeesAll(r)
+	}
 	return list, nil
 }
 

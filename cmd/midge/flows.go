@@ -17,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/flows"
-	"github.com/midge-nats/midge/internal/flows/judge"
+	"github.com/midge-nats/midge/internal/flows/summary"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -45,6 +45,7 @@ func (p *program) flowsCommand() *cobra.Command {
 		Long: `Show what each application sends, receives and consumes, with its errors, drops and
 times, worst first. The servers count this all the time, and keep it for a week.
 A user sees its own account, and a user of the system account sees all.
+The findings are those that are open now, or with --since or --until those of the period.
 
 The table has the first flows. With a FILTER, it has all those with that client,
 subject, queue, stream or consumer, and those that they talk to. A part of a name
@@ -138,9 +139,9 @@ func (p *program) showFlows(f *flowsFlags) error {
 	switch {
 	case err != nil:
 		return err
-	case len(list.Findings) > 0:
+	case len(list.Report.Findings) > 0:
 		return silentExitError(exitUnhealthy)
-	case !judge.SeesAll(list.Report):
+	case list.Report.Findings == nil || !summary.SeesAll(list.Report):
 		return silentExitError(exitNotDone)
 	}
 	return nil
@@ -157,9 +158,17 @@ func (f *flowsFlags) fetch(query flows.Query, shift time.Duration) (*flowlist.Li
 	}
 	defer nc.Close()
 	ctx, client := context.Background(), jsclient.New(nc, api.Prefix, f.timeout)
+	query.Findings = f.since != "" || f.until != ""
 	now, err := client.Flows(ctx, query)
 	if err != nil {
 		return nil, err
+	}
+	if !query.Findings {
+		open, err := client.Flows(ctx, flows.Query{Findings: true})
+		if err != nil {
+			return nil, err
+		}
+		now.Verdict = open.Verdict
 	}
 	list := flowlist.New(now, f.filter)
 	if shift == 0 {

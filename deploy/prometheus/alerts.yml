@@ -17,64 +17,56 @@ groups:
           summary: "{{ $labels.instance }} is not healthy"
           description: "/healthz?details=true says why."
 
+      # These two do not wait, because the rest may fill within minutes. Their second condition is for space that
+      # something other than streams takes.
       - alert: MidgeStorageNearlyFull
-        expr: jetstream_server_storage_used / (jetstream_server_max_storage > 0) > 0.85
-        for: 5m
+        expr: |
+          group without (server_id, storage) (
+            jetstream_server_storage_used / (jetstream_server_max_storage > 0) > 0.85
+            or midge_storage_available_bytes{storage="file"} <= 0.15 * max_over_time(midge_storage_available_bytes{storage="file"}[1d])
+          )
+        keep_firing_for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its JetStream storage"
+          summary: "{{ $labels.instance }} is running out of space for file streams"
+          description: "Remove messages, free or enlarge the disk, or raise max_file_store."
 
-      # The role "receive" names a service, and "send" its callers, who also notice a service that is gone.
-      - alert: MidgeRequestsFail
+      - alert: MidgeMemoryNearlyFull
         expr: |
-          sum by (account, role, client, subject) (rate(midge_flow_errors_total{role!="consume"}[5m]))
-            / sum by (account, role, client, subject) (rate(midge_flow_requests_total{role!="consume"}[5m])) > 0.05
-        for: 5m
+          group without (server_id, storage) (
+            jetstream_server_memory_used / (jetstream_server_max_memory > 0) > 0.85
+            or midge_storage_available_bytes{storage="memory"} <= 0.15 * max_over_time(midge_storage_available_bytes{storage="memory"}[1d])
+          )
+        keep_firing_for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is running out of memory for streams"
+          description: "Remove messages, or raise max_memory_store or the container's memory limit."
+
+      # The rules on findings leave out the instance, because another server may take over their reporting.
+      # This one waits for an unbroken time, so that the short gaps of a rolling restart do not add up.
+      - alert: MidgeClusterIncomplete
+        expr: sum by (job, account, account_name, kind) (midge_findings{kind=~"server_gone|no_leader"}) > 0
+        for: 2m
         labels: {severity: critical}
-        annotations:
-          summary: "{{ $value | humanizePercentage }} of the requests that {{ $labels.client }} {{ $labels.role }}s fail"
-          description: "midge flows names the subjects and the instance."
+        annotations: &finding
+          summary: "midge has found {{ $labels.kind }}{{ with $labels.account_name }} in {{ . }}{{ end }}"
+          description: "Run midge flows for the cause and the remedy."
 
-      - alert: MidgeDeliveriesFail
+      # A finding about rare traffic comes and goes, which would restart a "for". So these two count the steps of 10 s
+      # in which it was open.
+      - alert: MidgeWorkFails
         expr: |
-          sum by (account, stream_name, consumer_name) (rate(midge_flow_errors_total{role="consume"}[5m]))
-            / sum by (account, stream_name, consumer_name) (rate(midge_flow_messages_total{role="consume"}[5m])) > 0.05
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $value | humanizePercentage }} of the deliveries of {{ $labels.stream_name }} > {{ $labels.consumer_name }} are refused or time out"
-          description: "midge flows names the worker."
+          count_over_time((sum by (job, account, account_name, kind) (
+            midge_findings{kind=~"given_up|removed|limit|no_consumer|stuck|no_response|errors"}
+          ) > 0)[5m:10s]) > 6
+        labels: {severity: critical}
+        annotations: *finding
 
-      - alert: MidgeMessagesDropped
+      - alert: MidgeNeedsAttention
         expr: |
-          sum by (account, role, client) (rate(midge_flow_dropped_total[5m]))
-            / sum by (account, role, client) (rate(midge_flow_messages_total[5m])) > 0.05
-        for: 15m
+          count_over_time((sum by (job, account, account_name, kind) (
+            midge_findings{kind!~"server_gone|no_leader|given_up|removed|limit|no_consumer|stuck|no_response|errors"}
+          ) > 0)[10m:10s]) > 12
         labels: {severity: warning}
-        annotations:
-          summary: "{{ $value | humanizePercentage }} of the messages that {{ $labels.client }} {{ $labels.role }}s are dropped"
-          description: "midge flows names the subjects, and midge find --subject the reason."
-
-      - alert: MidgeConsumerStuck
-        # Not by cause, because a change of the cause would restart the wait.
-        expr: sum by (account) (midge_consumers{cause!~"healthy|paused|not_started"}) > 0
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "A consumer of {{ $labels.account }} is held up"
-          description: "midge explain --all-streams says which, and why."
-
-      - alert: MidgeConsumerLosesGround
-        expr: deriv(max by (account, stream_name, consumer_name) (jetstream_consumer_num_pending)[10m:1m]) > 0.1
-        for: 15m
-        labels: {severity: warning}
-        annotations:
-          summary: "The backlog of {{ $labels.stream_name }} > {{ $labels.consumer_name }} grows by {{ $value | humanize }} messages a second"
-
-      - alert: MidgeStreamProblem
-        expr: sum by (account) (midge_stream_problems) > 0
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "A stream of {{ $labels.account }} has a problem"
-          description: "midge explain --all-streams says which."
+        annotations: *finding

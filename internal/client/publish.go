@@ -74,7 +74,7 @@ func (c *Conn) publishMsg(pub *core.Publisher, m *core.Msg) error {
 	delivered := pub.Publish(m)
 	pub.CountSent(m, !delivered)
 	if !delivered && len(m.Reply) > 0 {
-		c.conn.ForgetRequest(m.Reply)
+		c.conn.ForgetRequest(m)
 		if c.noResponders {
 			c.sendNoResponders(m)
 		}

@@ -290,6 +290,7 @@ func (c *Conn) teardown() {
 	c.mu.Unlock()
 	c.removeAllSubscriptions()
 	c.leaveFlows()
+	c.noteClosing(reason)
 	c.peer.Closed(reason)
 	if g := c.grant.Load(); g != nil && g.Account != nil {
 		g.Account.removeConn(c)

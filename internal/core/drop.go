@@ -101,6 +101,7 @@ func (p *Publisher) RecordDrop(m *Msg, r drops.Reason, to *Conn) {
 	if m.Trace != nil && m.Trace.Only() && r != drops.NoTraceSupport {
 		return
 	}
+	p.noteDrop(m, r, to)
 	p.reportDrop(m, r, to)
 	m.recordDrop(r, to)
 	p.dropCount++

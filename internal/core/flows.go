@@ -3,8 +3,6 @@ package core
 // This file counts the flows of clients in their meters. It is on the hot path of message handling.
 
 import (
-	"bytes"
-	"slices"
 	"strings"
 
 	"github.com/midge-nats/midge/internal/flows/meter"
@@ -52,36 +50,6 @@ func isGeneratedReply(s []byte) bool {
 // isStatus reports whether m is only a status, such as a consumer's heartbeat.
 func (m *Msg) isStatus() bool {
 	return m.HdrLen > 0 && m.HdrLen == m.Size() && subject.HasPrefix(m.Wire, "NATS/1.0 ")
-}
-
-// isErrorResponse reports whether m is the error of a service, of a stream that has refused a message, or of a server.
-// "Not found" and a failed expectation are answers like any other: that is how a client learns that a lock is held.
-func (m *Msg) isErrorResponse() bool { return (m.HdrLen > 0 || m.Wire[0] == '{') && m.hasError() }
-
-// ordinaryErrors has the codes of "not found", "wrong last msg ID" and the two of "wrong last sequence".
-var ordinaryErrors = []string{`404,`, `400,"err_code":10070,`, `400,"err_code":10071,`, `400,"err_code":10164,`}
-
-func (m *Msg) hasError() bool {
-	if m.HdrLen == 0 {
-		rest, isError := bytes.CutPrefix(m.Wire, []byte(`{"error":{"code":`))
-		return isError && !slices.ContainsFunc(ordinaryErrors, func(codes string) bool { return subject.HasPrefix(rest, codes) })
-	}
-	h := m.Header()
-	return subject.HasPrefix(h, "NATS/1.0 5") || subject.HasPrefix(h, "NATS/1.0 429") || bytes.Contains(h, []byte("\nNats-Service-Error"))
-}
-
-// acknowledgingStream returns the name of the stream whose acknowledgement m is, or nil.
-func (m *Msg) acknowledgingStream() []byte {
-	const maxAckBytes = 512
-	rest, isAck := cutPrefix(m.Wire, `{"stream":"`)
-	if !isAck || len(rest) > maxAckBytes {
-		return nil
-	}
-	end := max(bytes.IndexByte(rest, '"'), 0)
-	if end == 0 || !bytes.Contains(rest[end:], []byte(`"seq":`)) {
-		return nil
-	}
-	return rest[:end]
 }
 
 // publishedSubject returns the subject of m before any mapping.

@@ -62,15 +62,22 @@ func (p *Publisher) countDelivery(f *meter.Flow, m *Msg, ack []byte) (isTimed bo
 	return isTimed
 }
 
-// classifyAck reports whether an acknowledgement ends its delivery, and whether it is a NAK or a termination.
-func classifyAck(payload []byte) (isEnd, isError bool) {
-	return !subject.HasPrefix(payload, "+WPI"), subject.HasPrefix(payload, "-NAK") || subject.HasPrefix(payload, "+TERM")
+func classifyAck(payload []byte) meter.AckKind {
+	switch {
+	case subject.HasPrefix(payload, "+WPI"):
+		return meter.InProgress
+	case subject.HasPrefix(payload, "-NAK"):
+		return meter.Nak
+	case subject.HasPrefix(payload, "+TERM"):
+		return meter.Term
+	}
+	return meter.Ack
 }
 
 // countAck counts the client's acknowledgement m. Most need no lock, because a busy worker has few deliveries timed.
 func (c *Conn) countAck(m *Msg) {
-	isEnd, isError := classifyAck(m.Payload())
-	if !isEnd || (!isError && !c.timesDeliveries.Load()) || m.IsTraceOnly() {
+	kind := classifyAck(m.Payload())
+	if kind == meter.InProgress || (kind == meter.Ack && !c.timesDeliveries.Load()) || m.IsTraceOnly() {
 		return
 	}
 	c.outbound.mu.Lock()
@@ -79,7 +86,7 @@ func (c *Conn) countAck(m *Msg) {
 	if f == nil && c.meterLocked() != nil {
 		f = c.meter.Consumed(m.Subject, false)
 	}
-	if f != nil && !f.CountAck(m.Subject, isError, c.lastRead.Load()) {
+	if f != nil && !f.CountAck(m.Subject, kind, c.lastRead.Load()) {
 		c.timesDeliveries.Store(c.meter.IsTiming())
 	}
 }
@@ -104,9 +111,9 @@ func (p *Publisher) countUnseenDelivery(m *Msg) {
 
 // countUnseenAck counts an acknowledgement that comes from a nats-server, if its delivery has been counted here.
 func (p *Publisher) countUnseenAck(m *Msg) {
-	isEnd, isError := classifyAck(m.Payload())
+	kind := classifyAck(m.Payload())
 	s := m.Account.unseen.Load()
-	if !isEnd || s == nil || !s.lock() {
+	if kind == meter.InProgress || s == nil || !s.lock() {
 		return
 	}
 	defer s.mu.Unlock()
@@ -115,7 +122,7 @@ func (p *Publisher) countUnseenAck(m *Msg) {
 		f = s.meter.Consumed(m.Subject, true)
 	}
 	if f != nil {
-		f.CountAck(m.Subject, isError, p.cachedBatchStart())
+		f.CountAck(m.Subject, kind, p.cachedBatchStart())
 	}
 }
 

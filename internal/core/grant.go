@@ -199,6 +199,7 @@ func (c *Conn) removeDeniedSubscriptions(g *Grant) {
 		}
 		c.Unsubscribe(s)
 		c.forgetResponsePermissions()
+		c.ReportDeniedSubscription(s.subject, s.queue, 0)
 		c.Fail(protocol.SubscriptionRemoved(s.subject, s.queue, s.sid))
 		c.broker.log.Noticef("%s - Removed sub %q (sid %q) for %q: not authorized", c, s.subject, s.sid, g.User)
 	}

@@ -75,7 +75,9 @@ func (c *Conn) recordPublished(r *openRequests, m *Msg, isRequest bool) {
 	isResponse := false
 	c.outbound.mu.Lock()
 	if r.table.MayHave(m.Subject, meter.Received) {
-		x := meter.Response{Count: 1, IsError: m.isErrorResponse(), IsRequest: isRequest}
+		x := meter.Response{Count: 1, IsRequest: isRequest}
+		m.describeResponse(&x)
+		x.Stream = nil // a service has passed it on
 		isResponse, _ = r.table.Answer(m.Subject, meter.Received, &x, now)
 		s.isRecorded = s.isRecorded || isResponse
 	}
@@ -115,7 +117,8 @@ func (p *Publisher) recordDeliveryLocked(s *Subscription, m *Msg, subj, reply []
 	isReply := false
 	if c.mayAwait(subj) {
 		var wasOpen bool
-		x := meter.Response{Count: 1, IsError: m.isErrorResponse(), IsRequest: len(reply) > 0, Stream: m.acknowledgingStream()}
+		x := meter.Response{Count: 1, IsRequest: len(reply) > 0}
+		m.describeResponse(&x)
 		isReply, wasOpen = c.openRequests.Load().table.Answer(subj, meter.Sent, &x, now)
 		if wasOpen {
 			s.Original().countResponseLocked()
@@ -147,12 +150,13 @@ func (c *Conn) forgetSent(reply []byte) {
 	r.table.Forget(reply)
 }
 
-// ForgetRequest records that the client's latest request has no responders. Only the read loop may call it.
-func (c *Conn) ForgetRequest(reply []byte) {
+// ForgetRequest records that the client's latest request m has no responders. Only the read loop may call it.
+func (c *Conn) ForgetRequest(m *Msg) {
+	c.noteIfPull(m.Subject)
 	r := c.ensureOpenRequests()
 	c.outbound.mu.Lock()
 	defer c.outbound.mu.Unlock()
-	r.table.Forget(reply)
+	r.table.Forget(m.Reply)
 	if f := c.publisher.flows.request; f != nil {
 		f.CountUndelivered()
 	}

@@ -307,6 +307,9 @@ func (s *Subscription) takePullStatus(m *Msg) (isTaken bool) {
 		return false
 	}
 	if !pullmsg.IsLoss(m.Header()) {
+		if subject.HasPrefix(status, "503") { // from a stream that takes the pulls of all its consumers
+			c.noteIfPull(p.subject)
+		}
 		p.countStatusLocked(status, m.Header(), now)
 		c.outbound.mu.Unlock()
 		return false

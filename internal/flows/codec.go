@@ -5,6 +5,7 @@ package flows
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"math"
 	"reflect"
@@ -78,6 +79,59 @@ func (c *codec) report(r *Report) {
 	}
 	for i := range r.Flows[:min(len(r.Flows), maxDecodedFlows)] {
 		c.patternAndInterest(&r.Flows[i])
+		c.failuresAndPast(&r.Flows[i])
+	}
+	c.facts(&r.Facts)
+}
+
+func (c *codec) failuresAndPast(f *Flow) {
+	c.failures(&f.Failures)
+	for i := range f.Instances[:min(len(f.Instances), MaxInstances+1)] {
+		c.failures(&f.Instances[i].Failures)
+	}
+	hasPast := f.Past != nil
+	c.flag(&hasPast)
+	if !hasPast {
+		return
+	}
+	if c.isReading {
+		f.Past = new(Past)
+	}
+	p := f.Past
+	c.counts(&p.Usual)
+	c.failures(&p.Usual.Failures)
+	for _, t := range [...]*time.Time{&p.Since, &p.Last, &p.ChangedAt, &p.FailingSince} {
+		c.time(t)
+	}
+	transferInteger(c, &p.Length, math.MaxInt64)
+	transferInteger(c, &p.Pause, math.MaxInt64/(2*SlowFactor))
+	c.flag(&p.IsConnected)
+}
+
+func (c *codec) failures(f *Failures) {
+	hasAny := *f != Failures{}
+	c.flag(&hasAny)
+	if !hasAny {
+		return
+	}
+	for _, n := range f.counters() {
+		c.number(n)
+	}
+	transferInteger(c, &f.RejectedCode, math.MaxUint16)
+	transferInteger(c, &f.FailedCode, math.MaxUint16)
+}
+
+// facts transfers JSON, because facts are few and never stored, and their texts are long.
+func (c *codec) facts(list *[]Fact) {
+	if !c.isReading {
+		text, _ := json.Marshal(*list) // it has no value that fails
+		c.data = field.AppendText(c.data, text)
+		return
+	}
+	text, rest, _ := field.CutText(c.data)
+	c.data = rest
+	if json.Unmarshal(text, list) != nil || len(*list) > maxFacts {
+		c.hasFailed = true
 	}
 }
 
@@ -128,7 +182,7 @@ func (c *codec) flow(f *Flow) {
 	}
 	c.flag(&f.ByUser)
 	c.counts(&f.Counts)
-	c.histogram(&f.WaitedEarly)
+	c.histogram(new(Histogram)) // 0.7.0 has the waits of the first half of a period here
 	transferList(c, &f.Series, maxPoints, c.point)
 	transferList(c, &f.Instances, MaxInstances+1, func(x *InstanceCounts) {
 		c.text(&x.Server, &x.Name)
@@ -179,7 +233,7 @@ func (c *codec) number(v *uint64) {
 	*v, c.data = n, c.data[size:]
 }
 
-func transferInteger[T ~int | ~int64 | ~uint32](c *codec, v *T, limit T) {
+func transferInteger[T ~int | ~int64 | ~uint32 | ~uint16](c *codec, v *T, limit T) {
 	n := uint64(*v)
 	c.number(&n)
 	switch {

@@ -18,6 +18,9 @@ type Source interface {
 // Collector gathers what a server's streams have to report. It knows only the sources that have counted something, so
 // the others cost nothing. It is safe for concurrent use, and its lock is a leaf. The zero value is off.
 type Collector struct {
+	// Facts are counted also while the Collector is off.
+	Facts FactTable
+
 	wake atomic.Pointer[func()] // nil while it is off
 
 	mu      sync.Mutex

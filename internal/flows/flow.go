@@ -55,6 +55,8 @@ type Counts struct {
 	BacklogGrowth int64 `json:"backlog_growth,omitempty"`
 
 	Sampled bool `json:"sampled,omitempty"` // the client's total is exact, but its subjects and times are estimates
+
+	Failures `json:"-"`
 }
 
 // Instance is one connection among those that have a flow's client name.

@@ -58,6 +58,18 @@ func (h Histogram) Quantile(q float64) time.Duration {
 	return middleOf(h.First + i)
 }
 
+// Without returns the durations that are not in part.
+func (h Histogram) Without(part Histogram) Histogram {
+	rest := Histogram{First: h.First, Counts: make([]uint64, len(h.Counts))}
+	for i, n := range h.Counts {
+		if j := h.First + i - part.First; j >= 0 && j < len(part.Counts) {
+			n -= min(n, part.Counts[j])
+		}
+		rest.Counts[i] = n
+	}
+	return rest
+}
+
 // Buckets yields the middle of each bucket, and its count.
 func (h Histogram) Buckets() iter.Seq2[time.Duration, uint64] {
 	return func(yield func(time.Duration, uint64) bool) {
@@ -107,4 +119,5 @@ func (c *Counts) Add(other Counts) {
 	c.Waited.Add(other.Waited)
 	c.BacklogGrowth += other.BacklogGrowth
 	c.Sampled = c.Sampled || other.Sampled
+	c.Failures.add(&other.Failures)
 }

@@ -19,6 +19,10 @@ const Retention = 7 * 24 * time.Hour
 // LongestStep is the resolution of the oldest flows.
 const LongestStep = time.Hour
 
+// OpenPeriod is how far back the symptoms of a finding may be for it to be open. Widened to whole steps, and with the
+// wait for a response, that is less than a minute.
+const OpenPeriod = 40 * time.Second
+
 const (
 	defaultPeriod = 5 * time.Minute
 	maxPoints     = 120
@@ -32,6 +36,8 @@ type Query struct {
 	Detail  *Key      `json:"detail,omitempty"`  // only this flow, with its Series
 	// IsFolded makes Detail include the subjects under its pattern. It is that of the flow in an earlier report.
 	IsFolded bool `json:"folded,omitempty"`
+	// Findings asks for those that were open in the period. Without Since and Until, that is OpenPeriod.
+	Findings bool `json:"findings,omitempty"`
 }
 
 // StepAt returns the length of the steps in which flows of the given age are kept. The extra minute lets a query for
@@ -48,6 +54,9 @@ func StepAt(age time.Duration) time.Duration {
 
 // Normalize fills in the defaults, and widens the period to whole steps.
 func (q *Query) Normalize(now time.Time) error {
+	if q.Findings && q.Since.IsZero() && q.Until.IsZero() {
+		q.Since = now.Add(-OpenPeriod)
+	}
 	if q.Until.IsZero() || q.Until.After(now) {
 		q.Until = now.Add(time.Nanosecond) // so that a step that begins at this moment counts
 	}
@@ -68,6 +77,9 @@ func (q *Query) Normalize(now time.Time) error {
 	q.Until = q.Until.Add(last - time.Nanosecond).Truncate(last).UTC()
 	return nil
 }
+
+// IsAboutNow reports whether the period of a normalized query lasts until the given time.
+func (q *Query) IsAboutNow(now time.Time) bool { return now.Sub(q.Until) < Step }
 
 // pointLengths are multiples or divisors of each length of a step.
 var pointLengths = [...]time.Duration{Step, 30 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour}

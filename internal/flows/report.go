@@ -15,6 +15,11 @@ type Report struct {
 	Marks []Mark    `json:"marks,omitempty"`
 	Total []Point   `json:"total,omitempty"` // of all flows with the role Send, step by step
 
+	// A query for findings gets the Facts and the Past of each flow from each server. Its own replaces them by
+	// the Verdict.
+	Facts []Fact `json:"-"`
+	Verdict
+
 	Servers    []string `json:"servers"`               // those whose clients are counted
 	Unanswered []string `json:"unanswered,omitempty"`  // those that did not answer
 	NotCounted []string `json:"not_counted,omitempty"` // nats-servers, and those that have flows off
@@ -47,7 +52,7 @@ type Flow struct {
 	Instances []InstanceCounts `json:"instances,omitempty"` // a limited number, the worst first
 	Series    []Point          `json:"series,omitempty"`
 
-	WaitedEarly Histogram `json:"waited_early,omitzero"` // the part of Waited in the first half of the period
+	Past *Past `json:"-"` // may be nil
 }
 
 // InstanceCounts is one connection's part of a Flow.

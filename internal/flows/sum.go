@@ -54,6 +54,10 @@ func (s *Sum) Add(other *Report) {
 	if len(r.Marks) > 2*maxMarks {
 		r.Marks = selectMarks(r.Marks, maxMarks)
 	}
+	r.Facts = append(r.Facts, other.Facts...)
+	if len(r.Facts) > maxFacts {
+		r.Facts, r.Shortened = r.Facts[:maxFacts], true
+	}
 	r.Total = addPoints(r.Total, other.Total)
 	r.Servers = addNames(r.Servers, other.Servers)
 	r.Unanswered = addNames(r.Unanswered, other.Unanswered)
@@ -68,13 +72,16 @@ func (s *Sum) AddFlow(other *Flow) {
 	if f.Key == other.Key {
 		f.Pattern.Merge(other.Pattern)
 	}
+	if f.Key == other.Key && other.Past != nil {
+		f.Past = cmp.Or(f.Past, new(Past))
+		f.Past.Merge(other.Past)
+	}
 	for _, x := range other.Interest {
 		f.Interest, _ = AddInterest(f.Interest, x)
 	}
 	f.Domain = cmp.Or(f.Domain, other.Domain)
 	f.AccountName = cmp.Or(f.AccountName, other.AccountName)
 	f.Counts.Add(other.Counts)
-	f.WaitedEarly.Add(other.WaitedEarly)
 	f.Series = addPoints(f.Series, other.Series)
 	for i := range other.Instances {
 		f.addInstance(&other.Instances[i])
@@ -86,6 +93,11 @@ func (s *Sum) AddFlow(other *Flow) {
 
 // HasFailures reports whether there are drops or errors. Such flows get more room; see WithReserve.
 func (c *Counts) HasFailures() bool { return c.Dropped+c.Errors > 0 }
+
+// IsEmpty reports whether nothing was counted.
+func (c *Counts) IsEmpty() bool {
+	return c.Messages+c.Dropped+c.Errors+c.Ignored+c.Duplicates == 0 && len(c.Took.Counts) == 0
+}
 
 // WithReserve returns a limit on flows, raised for one that has failures. Healthy traffic thus cannot displace it.
 func WithReserve(limit int, hasFailures bool) int {
@@ -230,13 +242,15 @@ func (r *Report) Shorten() bool {
 	if hadMany {
 		return true
 	}
-	longest := max(len(r.Paths), len(r.Marks), len(r.Total), len(r.Lines))
+	longest := max(len(r.Paths), len(r.Marks), len(r.Total), len(r.Lines), len(r.Facts))
 	if len(r.Flows) > longest && r.foldSmallestFlows() {
 		return true
 	}
 	switch longest {
 	case 0:
-		return false
+		return r.shorten()
+	case len(r.Facts):
+		r.Facts = r.Facts[:longest*3/4]
 	case len(r.Marks):
 		r.Marks = selectMarks(r.Marks, longest*3/4)
 	case len(r.Paths):

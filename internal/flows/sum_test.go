@@ -3,6 +3,7 @@ package flows
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 )
@@ -72,18 +73,38 @@ func newFullReport() *Report {
 		Key: Key{Account: "A", Role: Send, Subject: "a.b"}, Counts: Counts{BacklogGrowth: -3}, Pattern: Pattern{"a.>", true, true},
 		Interest: []Interest{NewInterest("B", "a.*", "q"), {Stream: "S", Messages: 2}},
 	})
+	failing := newInstanceFlow("failing", 4, time.Second)
+	failing.Failures = Failures{1, 2, 3, 4, 5, 6, 7, 404, 503}
+	failing.Instances[0].Failures = Failures{Failed: 4, FailedCode: 503}
+	failing.Past = &Past{
+		Usual: Counts{Messages: 60, Waited: Histogram{3, []uint64{1}}, Failures: Failures{Naks: 2}},
+		Since: noon.Add(-time.Hour), Length: 50 * time.Minute, Pause: 2 * Step, Last: noon,
+		ChangedAt: noon.Add(-time.Minute), FailingSince: noon.Add(-Step), IsConnected: true,
+	}
+	sum.AddFlow(failing)
+	facts := []Fact{
+		{
+			FactKey: FactKey{FactDeniedPublish, "A", "web-1", "u", "a.*", "S", "C", DetailResponse},
+			Server:  "S", Domain: "hub", Count: 3, First: noon.UTC(), Last: noon.Add(Step).UTC(), Text: "It is denied.", Remedy: "Allow it.",
+		},
+		{FactKey: FactKey{Kind: FactBacklog}, Backlog: &Backlog{"no_client", true, 9, time.Minute, time.Second, time.Hour}},
+	}
 	points := []Point{{noon, Step, Counts{Messages: 1, Sampled: true}}}
 	sum.Add(&Report{
 		Since: noon, Until: noon.Add(Step), Total: points, Servers: []string{"S"}, Unanswered: []string{"S", "U"}, NotCounted: []string{"N"},
-		Flows: []Flow{{Key: Key{"A", Consume, "u", true, "", "q", "S", "C"}, Domain: "hub", Series: points, WaitedEarly: Histogram{3, []uint64{1}}}},
+		Flows: []Flow{{Key: Key{"A", Consume, "u", true, "", "q", "S", "C"}, Domain: "hub", Series: points}},
 		Paths: []Path{{"stream", Place{"A", "a.>", ""}, Place{"A", "", "S"}, "hub"}}, Restricted: true,
-		Marks: []Mark{{noon, MarkAppeared, "S", "A", "u", true, "hub"}},
+		Marks: []Mark{{noon, MarkAppeared, "S", "A", "u", true, "hub"}}, Facts: facts,
 	})
 	return sum.Report()
 }
 
 func TestEncodingKeepsAll(t *testing.T) {
 	want := newFullReport()
+	isJudgeable := func(f Flow) bool { return f.Past != nil && f.Failed > 0 && f.Instances[0].Failed > 0 }
+	if len(want.Facts) != 2 || !slices.ContainsFunc(want.Flows, isJudgeable) {
+		t.Fatalf("the sum has lost facts, failures or a past: %+v", want)
+	}
 	data := want.Encode()
 	if got, err := Decode(data); err != nil || !reflect.DeepEqual(got, want) || len(got.Unanswered) != 1 {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
@@ -101,6 +122,8 @@ func TestEncodingKeepsAll(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	f.Add(newFullReport().Encode())
+	f.Add((&Report{Facts: newFullReport().Facts}).Encode())
+	f.Add((&Report{Flows: []Flow{{Past: new(Past)}}}).Encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r, err := Decode(data)
 		if err != nil {

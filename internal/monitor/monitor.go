@@ -64,6 +64,8 @@ type Source struct {
 	// TraceDomainNotices describes the servers of the cluster that are outside this server's tracing domain. The
 	// function may be nil.
 	TraceDomainNotices func() []string
+	// Findings counts the open findings that this server reports for its system. The function may be nil.
+	Findings func() []FindingCount
 }
 
 // Monitor builds the monitoring pages of a server. It observes connection events, so that it can also list closed

@@ -24,6 +24,16 @@ type Snapshot struct {
 	// MQTTConns counts the MQTT connections by version, such as "3.1.1". It is nil if there is no MQTT listener. It is
 	// a pointer because Snapshot is part of a released API, and must stay comparable.
 	MQTTConns *map[string]int
+	// Findings is a pointer for the same reason. It may be nil.
+	Findings *[]FindingCount
+}
+
+// FindingCount is the number of an account's open findings of one kind.
+type FindingCount struct {
+	Account     string // empty for the findings of a server
+	AccountName string // empty if it is the same as Account
+	Kind        string
+	Count       int
 }
 
 // SnapshotPages are the pages that a snapshot is made of.
@@ -57,6 +67,9 @@ func (m *Monitor) Snapshot() (*Snapshot, error) {
 	s.Health, s.HealthStatus = m.Healthz(HealthzOptions{})
 	if s.Varz.MQTT.Port != 0 {
 		s.MQTTConns = new(m.countMQTTConns())
+	}
+	if m.Findings != nil {
+		s.Findings = new(m.Findings())
 	}
 	return s, nil
 }

@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"math"
+	"slices"
+	"time"
+)
 
 // StreamLatencies is how long the messages of a stream have taken on one server, while it has led the stream. The
 // consumers of mirrors and sources do not count. [I-92]
@@ -9,10 +13,15 @@ type StreamLatencies struct {
 	Acknowledgement LatencyHistogram // from a delivery to its acknowledgement
 }
 
-var latencyBounds = [...]time.Duration{
-	time.Millisecond, 5 * time.Millisecond, 25 * time.Millisecond, 100 * time.Millisecond, 500 * time.Millisecond,
-	2500 * time.Millisecond, 10 * time.Second, time.Minute, 5 * time.Minute, time.Hour,
-}
+// latencyBounds grow by the fourth root of 2, from 91µs to 638s, so that any time in a bucket is within a fifth of any
+// other. They are also bounds in the histograms of flows.
+var latencyBounds = func() (bounds [92]time.Duration) {
+	for i := range bounds {
+		exact := float64(128*time.Microsecond) * math.Exp2(float64(i-2)/4)
+		bounds[i] = time.Duration(exact).Round(time.Microsecond)
+	}
+	return bounds
+}()
 
 // LatencyBounds returns the upper bounds of all but the last bucket of a LatencyHistogram.
 func LatencyBounds() [len(latencyBounds)]time.Duration { return latencyBounds }
@@ -25,10 +34,7 @@ type LatencyHistogram struct {
 
 // Observe counts a duration. A negative one, which two clocks can cause, counts as zero.
 func (h *LatencyHistogram) Observe(d time.Duration) {
-	i := 0
-	for i < len(latencyBounds) && d > latencyBounds[i] {
-		i++
-	}
+	i, _ := slices.BinarySearch(latencyBounds[:], d)
 	h.Buckets[i]++
 	h.Nanoseconds += float64(max(d, 0))
 }

@@ -104,6 +104,9 @@ type Jsz struct {
 	// LastSync is the earliest of the last sync times of all file streams. Every message that was acknowledged before
 	// this time is on stable storage. nats-server has no such field. [J-62]
 	LastSync *time.Time `json:"last_sync,omitempty"`
+	// AvailableBytes is what the disk and the container's memory can still take before messages are refused, whatever
+	// the configured limits. It lacks a kind of storage whose size is unknown.
+	AvailableBytes map[Storage]int64 `json:"-"`
 
 	// These are set only if JszOptions asks for them, and Explanation only by the leader of the consumer's stream.
 	Causes      *CauseReport         `json:"causes,omitempty"`

@@ -82,7 +82,7 @@ func checkInvestigation(t *testing.T, b *browser) {
 		eval[any](b, `document.querySelector("#search").requestSubmit()`)
 	}
 	b.openLive(page, "", screens[0])
-	look("attention", `/ORDERS > billing is stuck[^]*ORDERS > returns is stuck/.test(text("#findings"))`)
+	look("attention", `["ORDERS > billing is stuck", "ORDERS > returns is stuck"].every(s => text("#findings").includes(s))`)
 	b.click(`#findings [href$="billing"]`)
 	look("consumer", `/ack_denied/.test(text("h1")) && /may not publish[^]*Remedy/.test(text("#diagnosis")) && /o-4711[^]*mailer[^]*<img/.test(text("#pending")) &&
 		/(Problem|Note)\s+.*removed 1 message[^]*Remedy/.test(text(".note-list"))`)

@@ -14,11 +14,11 @@ import (
 
 	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/flows/flowmap"
-	"github.com/midge-nats/midge/internal/flows/judge"
 	"github.com/midge-nats/midge/internal/testkit/harness"
+	"github.com/midge-nats/midge/internal/trace/judge/findings"
 )
 
-// fakeFlows reports a shop with three troubles: a service fails, an instance is slow, and a consumer loses ground. The
+// fakeFlows reports a shop with three troubles: a service fails, an instance is slow, and a consumer is behind. The
 // rates of its other applications change with each report.
 type fakeFlows struct {
 	numOthers  int
@@ -26,7 +26,7 @@ type fakeFlows struct {
 }
 
 func countsOf(messages, errors uint64, took time.Duration) flows.Counts {
-	c := flows.Counts{Messages: messages, Errors: errors}
+	c := flows.Counts{Messages: messages, Errors: errors, Failures: flows.Failures{Failed: errors}}
 	if took > 0 {
 		c.Took.Observe(took, messages)
 	}
@@ -35,6 +35,9 @@ func countsOf(messages, errors uint64, took time.Duration) flows.Counts {
 
 func (f *fakeFlows) report(q flows.Query) (*flows.Report, error) {
 	const ms = time.Millisecond
+	if q.Since.IsZero() {
+		q.Since = time.Now().Add(-5 * time.Minute)
+	}
 	r := &flows.Report{Since: q.Since, Until: q.Since.Add(5 * time.Minute), Servers: []string{"A-1"}}
 	add := func(k flows.Key, instances ...flows.Counts) *flows.Flow {
 		flow := flows.Flow{Key: k}
@@ -69,9 +72,9 @@ func (f *fakeFlows) report(q flows.Query) (*flows.Report, error) {
 	link(orders, behind.Key, 9000)
 	behind.BacklogGrowth = 21000
 	behind.Sampled = true
-	behind.WaitedEarly.Observe(5*time.Second, 4500)
-	behind.Waited.Observe(5*time.Second, 4500)
-	behind.Waited.Observe(40*time.Second, 4500)
+	behind.Waited.Observe(40*time.Second, 9000)
+	behind.Past = &flows.Past{Since: r.Since.Add(-time.Hour), Length: time.Hour, Last: r.Until, ChangedAt: r.Since}
+	behind.Past.Usual.Waited.Observe(5*time.Second, 360)
 	turn := int(f.numReports.Add(1))
 	for i := range f.numOthers / 2 {
 		topic, messages := fmt.Sprintf("team%d.events.*", i%40), uint64(9000+(i*7919+turn*i*131)%3000)
@@ -88,6 +91,9 @@ func (f *fakeFlows) report(q flows.Query) (*flows.Report, error) {
 	for i := range 30 {
 		c := countsOf(uint64(3000+i*i%7*90), uint64(i/18*60), time.Duration(2+i/18*30)*ms)
 		r.Total = append(r.Total, flows.Point{Time: r.Since.Add(time.Duration(i) * flows.Step), Length: flows.Step, Counts: c})
+	}
+	if q.Findings {
+		r.Verdict = findings.Judge(r, nil, flows.AccountNames(r))
 	}
 	if q.Detail != nil {
 		r.Flows = slices.DeleteFunc(r.Flows, func(flow flows.Flow) bool { return flow.Key != *q.Detail })
@@ -121,7 +127,7 @@ func checkMap(t *testing.T, b *browser) {
 			}
 		}
 		b.openLive(page, "", screens[0])
-		look("map", `/payments failed 900[^]*pricing-3 .*takes[^]*ORDERS > pack loses ground/.test(text("#findings")) &&
+		look("map", `/payments answered 900[^]*pricing-3 .*takes[^]*ORDERS > pack is behind/.test(text("#findings")) &&
 			/payments/.test(text(".box.bad")) && all(".box.warning").length === 2 && all(".box.stream").length === 2 &&
 			/were sampled/.test(text("#gaps"))`)
 		if numOthers > 0 {
@@ -172,7 +178,7 @@ func checkFailingInstance(t *testing.T, b *browser) {
 		}
 	}
 	b.openLive(srv.MonitorURL()+"/ui/", "", screens[0])
-	b.await(`/stock-2 .* failed/.test(text("#findings")) && /stock-2/.test(text(".box.bad")) && text(".map .label bdi") === "stock.*"`)
+	b.await(`/stock-2 .* with error 500/.test(text("#findings")) && /stock-2/.test(text(".box.bad")) && text(".map .label bdi") === "stock.*"`)
 	b.checkLayout("failing-map")
 	b.click("#findings a")
 	b.await(`/^stock-2\s+stands out[^]*100%[^]*stock-1/.test(text("#instances"))`)
@@ -181,9 +187,9 @@ func checkFailingInstance(t *testing.T, b *browser) {
 
 // checkMapFile opens the page of midge flows --html, which needs no other file.
 func checkMapFile(t *testing.T, b *browser) {
-	report, _ := new(fakeFlows).report(flows.Query{Since: publishTime})
+	report, _ := new(fakeFlows).report(flows.Query{Since: publishTime, Findings: true})
 	var page bytes.Buffer
-	if err := flowmap.WriteHTML(&page, report, judge.Findings(report), ""); err != nil {
+	if err := flowmap.WriteHTML(&page, report, report.Findings, ""); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "flows.html")

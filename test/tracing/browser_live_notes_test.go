@@ -79,7 +79,7 @@ func checkNotes(t *testing.T, b *browser) {
 		}
 	}
 	b.openLive(page, "", screens[0])
-	look("overview", `["ORDERS > billing is stuck", "Stream ORDERS has a problem", "Stream BACKUP has a problem"].every(s => text("#findings").includes(s))`)
+	look("overview", `["ORDERS > billing is stuck", "ORDERS is at a limit", "BACKUP does not get all of its origin"].every(s => text("#findings").includes(s))`)
 	b.click(`#findings [href$="billing"]`)
 	look("consumer", `/max_ack_pending/.test(text("h1")) && all("#pending tr").length === 3 && all(".problem").length === 1 &&
 		/^Problem\s+The stream refused 1 message[^]*<img[^]*Remedy/.test(text(".note-list li")) &&

@@ -138,9 +138,10 @@ func checkDemo(t *testing.T, b *browser) {
 	}
 }
 
-// checkDemoFaults checks that each of the demo's five faults can be diagnosed from the live page alone: the overview
-// leads to a dropped message, and the button next to it leads to the reason.
+// checkDemoFaults checks that each of the demo's five faults can be diagnosed from the live page alone: the drops have
+// the message, and the button next to it leads to the reason. A single message is a finding only if it was refused.
 func checkDemoFaults(t *testing.T, b *browser) {
+	findings := map[string]string{"denied": "have denied 1 message on orders.v2.new", "full": "RECEIPTS is at a limit"}
 	for fault, want := range map[string]string{
 		"denied":   `user apprentice may not publish to "orders.v2.new": denied by "orders.>"`,
 		"typo":     "nearest subjects: payment.*",
@@ -149,7 +150,10 @@ func checkDemoFaults(t *testing.T, b *browser) {
 		"full":     "refuses the message",
 	} {
 		b.openLive(startDemo(t, fault), "", screens[0])
-		b.click(`#findings [href$="drops"]`)
+		if finding, ok := findings[fault]; ok {
+			b.await(fmt.Sprintf(`text("#findings").includes(%q)`, finding))
+		}
+		b.click(`nav [href$="drops"]`)
 		b.click("#drops .button")
 		b.await(`one("#then .verdict.bad")`)
 		if got := eval[string](b, `document.querySelector("main").innerText`); !strings.Contains(got, want) {
@@ -195,7 +199,7 @@ func checkLiveTraces(t *testing.T, b *browser) {
 	b.checkLayout("single-server")
 }
 
-// checkOutage kills a server. The overview must put that first, and name the stream that has lost a replica.
+// checkOutage kills a server. The overview must put that first, and the stream shows the replica that it has lost.
 func checkOutage(t *testing.T, b *browser) {
 	servers := harness.StartJetStreamCluster(t, harness.JetStreamOptions{
 		Names: []string{"n0", "n1", "n2"}, Starter: harness.StartBinary, Config: "ui: true",
@@ -211,8 +215,11 @@ func checkOutage(t *testing.T, b *browser) {
 	b.openLive(servers[0].MonitorURL()+"/ui/", "", screens[0])
 	b.await(`text("#state").startsWith("3 servers")`)
 	harness.Kill(t, servers[2])
-	b.await(`/^Server n2 does not respond[^]*A replica of ORDERS is offline/.test(text("#findings"))`)
+	b.await(`/^The server n2 (does not answer|has been gone)/.test(text("#findings"))`)
 	b.checkLayout("outage")
-	b.click(`#findings [href*="streams"]`)
+	b.click(`#findings [href$="servers"]`)
+	b.await(`/n2/.test(text("#servers"))`)
+	b.click(`nav [href$="streams"]`)
+	b.click(`#streams [href$="ORDERS"]`)
 	b.await(`/n2\s+offline/.test(text("#replicas")) && /leader/.test(text("#replicas"))`)
 }

@@ -62,7 +62,7 @@ func TestFailingServiceNeedsAttention(t *testing.T) {
 		status      int
 		want        string
 	}{
-		{"shop", "", 1, "Needs attention:\n  pricing failed 20 of 20 requests on price.*.\n"},
+		{"shop", "", 1, "Needs attention:\n  pricing answered 20 of 20 requests on price.* with error 500.\n    Since "},
 		{"sys", "", 1, `"web\x1b[2J"`},
 		{"calm", "", 0, "No messages were counted."},
 		{"shop", "--since 2h --until 1h", 0, "No messages were counted."},

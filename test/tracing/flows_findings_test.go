@@ -1,7 +1,6 @@
 package tracing_test
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/internal/flows"
-	"github.com/midge-nats/midge/internal/flows/judge"
 	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -22,9 +20,9 @@ import (
 func expectFindings(t *testing.T, nc *nats.Conn, want string) *flows.Report {
 	t.Helper()
 	time.Sleep(flows.Step)
-	r := askFlows(t, nc, flows.Query{Since: time.Now().Add(-time.Minute)})
+	r := askFlows(t, nc, flows.Query{Since: time.Now().Add(-time.Minute), Findings: true})
 	var lines []string
-	for _, f := range judge.Findings(r) {
+	for _, f := range r.Findings {
 		lines = append(lines, f.Text)
 	}
 	if got := strings.Join(lines, "\n"); !regexp.MustCompile("^" + want + "$").MatchString(got) {
@@ -90,18 +88,14 @@ func TestConsumerOfLateMirrorNeedsNoAttention(t *testing.T) {
 }
 
 func TestConsumerThatLosesGroundIsFound(t *testing.T) {
-	for numOld, want := range map[int]string{0: `loses ground: .* [\d.]+s in .*`, 100: `is behind.*`} {
-		t.Run(fmt.Sprint(numOld, " old messages"), func(t *testing.T) {
-			harness.Simulate(t, func(t *testing.T) {
-				c := harness.StartJetStreamCluster(t, harness.JetStreamOptions{Config: flowsAccounts})
-				nc := connectWithName(t, c.Servers[0], "a", "app")
-				s := createStream(t, nc, numOld)
-				time.Sleep(10 * time.Minute)
-				workForSeconds(t, nc, testutil.Must(s.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C"})), 50, 2)
-				expectFindings(t, nc, "S > C "+want)
-			})
-		})
-	}
+	harness.Simulate(t, func(t *testing.T) {
+		c := harness.StartJetStreamCluster(t, harness.JetStreamOptions{Config: flowsAccounts})
+		nc := connectWithName(t, c.Servers[0], "a", "app")
+		consumer := testutil.Must(createStream(t, nc, 0).CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C"}))
+		workForSeconds(t, nc, consumer, 70, 1)
+		workForSeconds(t, nc, consumer, 50, 2)
+		expectFindings(t, nc, `S > C is behind: its messages wait [\d.]+s, and .* before\.`)
+	})
 }
 
 func TestSilenceNeedsAttentionOnlyIfRequestsFail(t *testing.T) {
@@ -124,7 +118,7 @@ func TestSilenceNeedsAttentionOnlyIfRequestsFail(t *testing.T) {
 
 		harness.QueueSubscribe(t, connectWithName(t, c.Servers[1], "a", "stuck"), "work", "q")
 		call("work")
-		expectFindings(t, nc, `60 of 60 requests from app on work got no response\. Subscribed, but silent: stuck\.`)
+		expectFindings(t, nc, `60 of 60 requests from app on work got no response; subscribed, but silent: stuck\.`)
 
 		testutil.Must(connectWithName(t, c.Servers[2], "a", "good").QueueSubscribe("work", "q", func(m *nats.Msg) { m.Respond(nil) }))
 		call("work")
@@ -146,7 +140,7 @@ func TestHeldLockNeedsNoAttention(t *testing.T) {
 		for range 5 {
 			kv.Put(ctx, "large", make([]byte, 200))
 		}
-		expectFindings(t, nc, `5 of 15 requests from app on \$KV.locks.> failed\.`)
+		expectFindings(t, nc, `KV_locks is at a limit, and has refused 5 messages from app: .* max_msg_size is 100, .*`)
 	})
 }
 
@@ -190,6 +184,6 @@ func TestClientThatWaitsInVainAndLeavesNeedsAttention(t *testing.T) {
 			nc.Request("work", nil, time.Second)
 			nc.Close()
 		}
-		expectFindings(t, stuck, `3 of 3 requests from job on work got no response\. Subscribed, but silent: stuck\.`)
+		expectFindings(t, stuck, `3 of 3 requests from job on work got no response; subscribed, but silent: stuck\.`)
 	})
 }

@@ -59,7 +59,8 @@ func TestLimitsOfAccountShowInFlows(t *testing.T) {
 		large.Send(t, "CONNECT {\"name\":\"large\",\"user\":\"a\",\"pass\":\"a\"}\r\nPUB s 1\r\nx\r\nPUB s 9000\r\n")
 		large.ReadUntilClosed(t)
 		expectCounts(t, nc, fmt.Sprint("A app send s 10/0/", numRefused), "A large send s 1/0/0")
-		expectFindings(t, nc, fmt.Sprintf(`%d of 10 requests from app on s failed\.`, numRefused))
+		expectFindings(t, nc, fmt.Sprintf(`S is at a limit, and has refused %d messages from app: .* max_store is 4096 bytes, .*\n`+
+			`large \(user a\) has sent a message larger than max_payload once, and was closed for it\.`, numRefused))
 	})
 }
 

@@ -2,6 +2,7 @@ package tracing_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,7 +10,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/internal/flows"
-	"github.com/midge-nats/midge/internal/flows/judge"
 	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
@@ -37,7 +37,7 @@ func TestRefusedPublishesAreDroppedOnce(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Minute)
-		r := askFlows(t, admin, flows.Query{})
+		r := askFlows(t, admin, flows.Query{Since: time.Now().Add(-5 * time.Minute), Findings: true})
 		got := make(map[string]uint64)
 		for _, f := range r.Flows {
 			if f.Dropped > 0 {
@@ -48,8 +48,8 @@ func TestRefusedPublishesAreDroppedOnce(t *testing.T) {
 		if len(got) != 2 || got[leader+" full.plain"] != 10 || got[flows.Other+" full.plain"] != 20 {
 			t.Errorf("%s leads, and the drops are %v", leader, got)
 		}
-		const want = "30 of 30 messages from N0, N1, N2 on full.plain were dropped."
-		if findings := judge.Findings(r); len(findings) != 1 || findings[0].Text != want {
+		const want = "FULL is at a limit, and has refused 31 messages from "
+		if findings := r.Findings; len(findings) != 1 || !strings.HasPrefix(findings[0].Text, want) {
 			t.Errorf("got %+v, want %q", findings, want)
 		}
 	})

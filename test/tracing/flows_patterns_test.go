@@ -139,7 +139,10 @@ func TestSubjectThatNobodyTakesIsNotLostAmongHealthyOnes(t *testing.T) {
 		sendForTenants(t, nc, "%s", 2000)
 		time.Sleep(flows.Step)
 		send(t, nc, "ordres.4711", 3)
-		expectFindings(t, harness.Connect(t, srv), `3 of 3 messages from app on ordres\.\* were dropped\.`)
+		const want = "3 of 3 messages from app on ordres.* reached nobody."
+		if list := expectFindings(t, harness.Connect(t, srv), "").New; len(list) != 1 || list[0].Text != want { // it has no past
+			t.Errorf("got %+v, want %q", list, want)
+		}
 	})
 }
 

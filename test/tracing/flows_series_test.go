@@ -97,3 +97,25 @@ func TestPastFlowsLeaveRoomForPresentOnes(t *testing.T) {
 		expectSeries(t, srv, "chat.", 0)
 	})
 }
+
+// The only sample of the job's subscription is 0, so its messages have to count elsewhere.
+func TestFlowThatEndsAfterOneScrapeIsNotLost(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		const received = `role="receive"`
+		srv := startWithMetrics(t, monitored)
+		scrapeMessages(t, srv, received)
+		job := connectWithName(t, srv, "", "job")
+		harness.Subscribe(t, job, "work")
+		send(t, job, "work", 7)
+		time.Sleep(flows.Step)
+		if n, sum := scrapeMessages(t, srv, received); n != 1 || sum != 0 {
+			t.Errorf("%d series begin with %d messages", n, sum)
+		}
+		job.Close()
+		time.Sleep(flows.Step)
+		scrapeMessages(t, srv, received)
+		if _, sum := scrapeMessages(t, srv, received); sum != 7 {
+			t.Errorf("%d messages were received", sum)
+		}
+	})
+}

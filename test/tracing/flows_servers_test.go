@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/flows"
-	"github.com/midge-nats/midge/internal/flows/judge"
+	"github.com/midge-nats/midge/internal/flows/summary"
 	"github.com/midge-nats/midge/internal/testkit/harness"
 )
 
@@ -143,13 +143,13 @@ func TestServerThatHasLostItsFiguresIsNamed(t *testing.T) {
 		nc := connectWithName(t, srv, "", "shop")
 		send(t, nc, "news", 1)
 		time.Sleep(time.Minute)
-		if gaps := judge.Gaps(askFlows(t, nc, flows.Query{})); len(gaps) > 0 {
+		if gaps := summary.Gaps(askFlows(t, nc, flows.Query{})); len(gaps) > 0 {
 			t.Errorf("a new server has the gaps %q", gaps)
 		}
 		srv.Reload(t, "server_name: S\ntrace { flows: false }")
 		time.Sleep(time.Minute)
 		srv.Reload(t, "server_name: S\n")
-		if gaps := judge.Gaps(askFlows(t, nc, flows.Query{})); len(gaps) != 1 || !strings.Contains(gaps[0], "resumed on S") {
+		if gaps := summary.Gaps(askFlows(t, nc, flows.Query{})); len(gaps) != 1 || !strings.Contains(gaps[0], "resumed on S") {
 			t.Errorf("the gaps are %q", gaps)
 		}
 	})

@@ -208,8 +208,8 @@ func TestPushConsumerFollowsItsSubscriber(t *testing.T) {
 
 func TestBadMemberOfPushQueueGroupIsNamed(t *testing.T) {
 	for want, handleBadly := range map[string]func(m *nats.Msg){
-		`takes .* on S > C; the others, .*`:                 func(m *nats.Msg) { time.AfterFunc(300*time.Millisecond, func() { m.Ack() }) },
-		`were refused or timed out; the others, 0 of \d+\.`: func(m *nats.Msg) { m.Term() },
+		`takes .* on S > C; the others, .*`:                                 func(m *nats.Msg) { time.AfterFunc(300*time.Millisecond, func() { m.Ack() }) },
+		`terminated \d+ of \d+ deliveries of S > C; the others, 0 of \d+\.`: func(m *nats.Msg) { m.Term() },
 	} {
 		harness.Simulate(t, func(t *testing.T) {
 			w := startWorkshop(t, 0, jetstream.ConsumerConfig{DeliverSubject: "push", DeliverGroup: "group"})

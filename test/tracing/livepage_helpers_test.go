@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -52,11 +53,35 @@ func (p *page) await(t *testing.T, what string, holds func(*livepage.View) bool)
 	})
 }
 
-func (p *page) awaitFinding(t *testing.T, title, detail string) {
+// awaitFindings waits until the map's findings are as holds wants them.
+func (p *page) awaitFindings(t *testing.T, what string, holds func([]livepage.Finding) bool) {
 	t.Helper()
-	p.await(t, "a finding says "+detail, func(v *livepage.View) bool {
-		return slices.ContainsFunc(v.Findings, func(f livepage.Finding) bool { return f.Title == title && f.Detail == detail })
+	var m livepage.MapView
+	isDone := false
+	defer func() {
+		if !isDone {
+			t.Logf("the findings are %+v", m.Findings)
+		}
+	}()
+	harness.WaitUntil(t, what, func() bool {
+		m = livepage.MapView{}
+		harness.GetJSON(t, p.server, "/ui/map", &m)
+		return holds(m.Findings)
 	})
+	isDone = true
+}
+
+// awaitFinding waits for a finding that is raised and whose title matches a pattern, and returns it.
+func (p *page) awaitFinding(t *testing.T, pattern string) (found livepage.Finding) {
+	t.Helper()
+	title := regexp.MustCompile(pattern)
+	p.awaitFindings(t, "a finding says "+pattern, func(list []livepage.Finding) bool {
+		return slices.ContainsFunc(list, func(f livepage.Finding) bool {
+			found = f
+			return !f.IsApart && title.MatchString(f.Title)
+		})
+	})
+	return found
 }
 
 func (p *page) search(t *testing.T, text string) (r livepage.SearchResult) {

@@ -62,13 +62,7 @@ func TestInvestigateCluster(t *testing.T) {
 	p := openPage(t, servers[0], 3)
 
 	t.Run("misspelled filter", func(t *testing.T) {
-		var address string
-		p.await(t, "the consumer needs attention", func(v *livepage.View) bool {
-			return slices.ContainsFunc(v.Findings, func(f livepage.Finding) bool {
-				address = f.Address
-				return f.Title == "TYPO > returns is stuck"
-			})
-		})
+		address := p.awaitFinding(t, "^TYPO > returns is stuck").Address
 		if c := p.consumer(t, address); c.Cause != api.CauseFilterMatchesNothing || !strings.Contains(c.Verdict, "TYPO.new") ||
 			c.Remedy == "" || c.StreamKey != "SHOP/TYPO" {
 			t.Errorf("the consumer is %+v", c)
@@ -121,7 +115,7 @@ func TestInvestigateCluster(t *testing.T) {
 		addStream(t, jetstream.StreamConfig{Name: "TINY", MaxMsgSize: 1}, jetstream.ConsumerConfig{Durable: "c"}, 0)
 		harness.Publish(t, app, "TINY.big", "12")
 		expectWhy(t, p.why(t, "TINY.big", "stream_limits"), "stream_limits: it is larger than the stream allows", "")
-		p.awaitFinding(t, "Drops on TINY.big", "SHOP: it is larger than the stream allows")
+		p.awaitFinding(t, "^TINY is at a limit, and has refused 1 message from shop: .*max_msg_size is 1,")
 	})
 	t.Run("another message with the same id", func(t *testing.T) {
 		addStream(t, jetstream.StreamConfig{Name: "TWICE"}, jetstream.ConsumerConfig{Durable: "c"}, 1)
@@ -131,7 +125,7 @@ func TestInvestigateCluster(t *testing.T) {
 		}
 		const lost = "ANOTHER message with the same id was discarded, and is lost"
 		expectWhy(t, p.why(t, "TWICE.other", "duplicate"), lost, "")
-		p.awaitFinding(t, "Drops on TWICE.other", "SHOP: "+lost)
+		p.awaitFinding(t, "^TWICE has discarded .* that share only their Nats-Msg-Id")
 	})
 	t.Run("denied delivery", func(t *testing.T) {
 		harness.Subscribe(t, mailer, "staff.*")

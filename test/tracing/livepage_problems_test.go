@@ -55,27 +55,28 @@ func TestProblemsNeedAttention(t *testing.T) {
 	harness.Request(t, js.Conn(), "$JS.API.CONSUMER.MSG.NEXT.SMALL.slow", "1") // a client that holds a message is present
 
 	p := openPage(t, srv, 1)
-	for _, want := range []livepage.Finding{
-		{Title: "SMALL > slow has a problem", Detail: "max_msgs removed 1 message", Address: "consumers/$G/SMALL/slow"},
-		{Title: "EMPTY > c00 has a problem", Detail: "matches none of the stream's subjects", Address: "consumers/$G/EMPTY/c00"},
-		{Title: "Stream FULL has a problem", Detail: "the stream refused 1 message", Address: "streams/$G/FULL"},
-		{Title: "Stream STALLED has a problem", Detail: "that mirror is stalled", Address: "streams/$G/STALLED"},
-		{Title: "Stream BLOCKED has a problem", Detail: "cannot store the next message", Address: "streams/$G/BLOCKED"},
+	for pattern, address := range map[string]string{
+		"^The limit max_msgs of SMALL has removed 1 message that the consumer slow had not had": "consumers/$G/SMALL/slow",
+		"^EMPTY > c00 .*matches none of the stream's subjects":                                  "consumers/$G/EMPTY/c00",
+		"^FULL is at a limit, and has refused 1 message":                                        "streams/$G/FULL",
+		"^STALLED does not get all of its origin: .*that mirror is stalled":                     "streams/$G/STALLED",
+		"^BLOCKED .*(cannot store the next message|is at a limit)":                              "streams/$G/BLOCKED",
 	} {
-		p.await(t, want.Title, func(v *livepage.View) bool {
-			return slices.ContainsFunc(v.Findings, func(f livepage.Finding) bool {
-				return f.Title == want.Title && strings.Contains(f.Detail, want.Detail) && f.Address == want.Address
-			})
+		if f := p.awaitFinding(t, pattern); f.Address != address {
+			t.Errorf("%q leads to %s, want %s", f.Title, f.Address, address)
+		}
+	}
+
+	// The refusal is still noted, but is no problem of the stream once it stores messages.
+	awaitProblem := func(what string, want bool) {
+		p.await(t, what, func(v *livepage.View) bool {
+			return want == slices.ContainsFunc(v.Streams, func(s livepage.StreamView) bool { return s.Name == "FULL" && len(s.Problems) > 0 })
 		})
 	}
-	p.awaitFinding(t, "22 more problems", "midge explain --all-streams lists all of an account")
-
-	// The refusal is still noted, but is no problem once the stream stores messages.
+	awaitProblem("the stream has a problem", true)
 	harness.Request(t, js.Conn(), "$JS.API.STREAM.PURGE.FULL", "")
 	publish("FULL", 1)
-	p.await(t, "the problem has ended", func(v *livepage.View) bool {
-		return !slices.ContainsFunc(v.Findings, func(f livepage.Finding) bool { return f.Title == "Stream FULL has a problem" })
-	})
+	awaitProblem("the problem has ended", false)
 }
 
 // An explanation that quotes several long subjects is shown to its end. [I-1]

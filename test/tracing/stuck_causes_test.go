@@ -508,7 +508,7 @@ func TestSubscriptionLimitOfLeafnodeIsNamed(t *testing.T) {
 func metric(t *testing.T, srv harness.Server, cause api.Cause) string {
 	_, page := harness.Get(t, srv, "/metrics")
 	for line := range strings.Lines(string(page)) {
-		if strings.HasPrefix(line, fmt.Sprintf(`midge_consumers{account="SHOP",account_id="SHOP",cause=%q`, cause)) {
+		if strings.HasPrefix(line, fmt.Sprintf(`midge_consumers{account="SHOP",account_name="SHOP",cause=%q`, cause)) {
 			return strings.Fields(line)[1]
 		}
 	}

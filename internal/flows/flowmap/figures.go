@@ -11,7 +11,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/flows"
-	"github.com/midge-nats/midge/internal/flows/judge"
+	"github.com/midge-nats/midge/internal/flows/summary"
 	"github.com/midge-nats/midge/internal/trace/show/tracepage"
 )
 
@@ -31,7 +31,7 @@ func (t Tone) compare(other Tone) int {
 
 func worse(a, b Tone) Tone { return slices.MaxFunc([]Tone{a, b}, Tone.compare) }
 
-func toneOfFinding(f *judge.Finding) Tone {
+func toneOfFinding(f *flows.Finding) Tone {
 	switch {
 	case f == nil:
 		return ""
@@ -67,7 +67,7 @@ func formatTime(millis float64) string {
 
 // Row is one flow in a table.
 type Row struct {
-	judge.Figures
+	summary.Figures
 	Tone    Tone   `json:"tone"`
 	Account string `json:"account"`
 	Client  string `json:"client"`
@@ -85,7 +85,7 @@ func (o *Options) RowOf(f *flows.Flow, span time.Duration) Row {
 		object += " (queue " + f.Queue + ")"
 	}
 	return Row{
-		Figures: judge.FiguresOf(f.Counts, span), Tone: o.toneOf(f.Key), Account: o.accountName(f.Account),
+		Figures: summary.FiguresOf(f.Counts, span), Tone: o.toneOf(f.Key), Account: o.accountName(f.Account),
 		Client: clientName(f.Key), Does: verbs[f.Role], Object: tracepage.SanitizeText(object), Address: o.flowAddress(f.Key),
 	}
 }
@@ -95,8 +95,8 @@ func objectOf(k flows.Key) string {
 	switch {
 	case k.Role != flows.Consume:
 		return k.Subject
-	case k.Consumer == judge.Ephemeral:
-		return judge.Target(k)
+	case k.Consumer == summary.Ephemeral:
+		return summary.Target(k)
 	}
 	return k.Stream + " > " + k.Consumer
 }
@@ -104,8 +104,8 @@ func objectOf(k flows.Key) string {
 func clientName(k flows.Key) string { return tracepage.SanitizeText(cmp.Or(k.Client, "(no name)")) }
 
 // DescribeChange returns the figure of a flow that has changed most, as it is and as it was.
-func DescribeChange(c judge.Change) string {
-	describe := func(f judge.Figures) string {
+func DescribeChange(c summary.Change) string {
+	describe := func(f summary.Figures) string {
 		return cmp.Or(map[string]string{
 			"errors": formatShare(f.ErrorShare) + " errors", "drops": formatShare(f.DropShare) + " dropped",
 			"time": "median " + formatTime(f.P50) + ", p99 " + formatTime(f.P99), "waited": "median wait " + formatTime(f.WaitedP50),

@@ -10,13 +10,12 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/internal/flows"
-	"github.com/midge-nats/midge/internal/flows/judge"
 )
 
 // node is an application or a stream.
 type node struct {
 	key      flows.Key      // has only Account, and either Client and ByUser, or Stream
-	finding  *judge.Finding // the worst about its flows
+	finding  *flows.Finding // the worst about its flows
 	loose    []*flows.Flow  // those that have no line
 	ownLines []flows.Line   // from the node to itself
 	edges    []*edge        // to and from other nodes
@@ -45,7 +44,7 @@ func nodeKey(k flows.Key) flows.Key {
 	return flows.Key{Account: k.Account, Client: k.Client, ByUser: k.ByUser}
 }
 
-func newGraph(r *flows.Report, findings []judge.Finding) *graph {
+func newGraph(r *flows.Report, findings []flows.Finding) *graph {
 	nodes := make(map[flows.Key]*node)
 	nodeOf := func(k flows.Key) *node {
 		k = nodeKey(k)
@@ -81,7 +80,13 @@ func newGraph(r *flows.Report, findings []judge.Finding) *graph {
 		}
 	}
 	for i, f := range findings {
-		if n := nodes[nodeKey(f.Flow)]; n != nil && n.finding == nil {
+		key := flows.Key{Account: f.Account, Client: flows.FoldName(f.Client)}
+		if f.Flow.Role != "" {
+			key = nodeKey(f.Flow)
+		} else if f.Stream != "" {
+			key = flows.Key{Account: f.Account, Stream: f.Stream}
+		}
+		if n := nodes[key]; n != nil && n.finding == nil && (f.Flow.Role != "" || key.Client+key.Stream != "") {
 			n.finding = &findings[i]
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/flows"
-	"github.com/midge-nats/midge/internal/flows/judge"
+	"github.com/midge-nats/midge/internal/flows/summary"
 	"github.com/midge-nats/midge/internal/trace/show/tracepage"
 )
 
@@ -38,7 +38,7 @@ type Options struct {
 	Account  string          // the name of the only account to show, with its neighbours
 	Filter   string          // see the function Filter
 	Kept     string          // Map.Drawn of the previous map, whose lines stay unless those with findings need the room
-	Findings []judge.Finding // the worst first
+	Findings []flows.Finding // the worst first
 
 	AccountName   func(id string) string
 	FlowAddress   func(flows.Key) string
@@ -88,7 +88,7 @@ type Map struct {
 	Drawing template.HTML `json:"drawing"` // with its legend; empty if there is no flow
 	Drawn   string        `json:"drawn"`   // identifies the lines that are drawn
 	Rows    []Row         `json:"rows"`    // those with findings first, and then by name
-	Notes   []string      `json:"notes"`   // what the map leaves out of the report; see also judge.Gaps
+	Notes   []string      `json:"notes"`   // what the map leaves out of the report; see also summary.Gaps
 }
 
 // Draw returns the map of a finished report, for the live page.
@@ -142,7 +142,7 @@ func describeChoice(g *graph) []string {
 
 // WriteHTML writes a page with the findings of a report, and the map and table of what passes a filter. It needs no
 // other file, so a label leads to its row of the table.
-func WriteHTML(w io.Writer, r *flows.Report, findings []judge.Finding, filter string) error {
+func WriteHTML(w io.Writer, r *flows.Report, findings []flows.Finding, filter string) error {
 	m, err := draw(r, &Options{
 		Filter: filter, Findings: findings, AccountName: flows.AccountNames(r), FlowAddress: func(k flows.Key) string { return "#" + idOf(k) },
 	})
@@ -150,7 +150,7 @@ func WriteHTML(w io.Writer, r *flows.Report, findings []judge.Finding, filter st
 		return err
 	}
 	return templates().Execute(w, map[string]any{
-		"Map": m, "Report": r, "Findings": findings, "Gaps": judge.Gaps(r), "Filter": tracepage.SanitizeText(filter),
+		"Map": m, "Report": r, "Findings": findings, "Gaps": summary.Gaps(r), "Filter": tracepage.SanitizeText(filter),
 		"Style": template.CSS(Style), "Mark": tracepage.Mark,
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/flows"
-	"github.com/midge-nats/midge/internal/flows/judge"
 )
 
 // parseKey reads STREAM, CLIENT:SUBJECT, or CLIENT:STREAM/CONSUMER, each with an optional @ACCOUNT.
@@ -184,7 +183,7 @@ func TestMapStandsStillWhileRatesChange(t *testing.T) {
 	for seed := range uint64(20) {
 		size := 10 + int(seed)*10
 		first := randomReport(size, seed, 1)
-		findings := []judge.Finding{{Kind: judge.Slow, Flow: first.Lines[0].To}}
+		findings := []flows.Finding{{Kind: flows.KindSlow, Flow: first.Lines[0].To}}
 		kept := mustDraw(t, first, &Options{Findings: findings}).Drawn
 		before := positions(pictureOf(first, &Options{Findings: findings}))
 		after := positions(pictureOf(randomReport(size, seed, 2), &Options{Findings: findings, Kept: kept}))
@@ -212,7 +211,7 @@ func TestFindingIsDrawnHoweverSmall(t *testing.T) {
 	kept := mustDraw(t, r, &Options{}).Drawn
 	rare.Lines[0].Messages = 1
 	r.Flows, r.Lines = append(r.Flows, rare.Flows...), append(r.Lines, rare.Lines...)
-	o := &Options{Kept: kept, Findings: []judge.Finding{{Kind: judge.Errors, Flow: rare.Lines[0].To, Text: "<b>"}}}
+	o := &Options{Kept: kept, Findings: []flows.Finding{{Kind: flows.KindErrors, Flow: rare.Lines[0].To, Text: "<b>"}}}
 	if got := describe(pictureOf(r, o)); !strings.Contains(got, "caller→[rare]→<b>failing errors") {
 		t.Errorf("the map has %s", got)
 	}
@@ -231,7 +230,7 @@ func TestOnlyFindingsHaveAColour(t *testing.T) {
 		t.Errorf("without a finding, the map is\n%s", m)
 	}
 	var coloured []string
-	for _, s := range pictureOf(r, &Options{Findings: []judge.Finding{{Kind: judge.Slow, Flow: r.Flows[1].Key}}}).Shapes {
+	for _, s := range pictureOf(r, &Options{Findings: []flows.Finding{{Kind: flows.KindSlow, Flow: r.Flows[1].Key}}}).Shapes {
 		if s.Tone != "" {
 			coloured = append(coloured, read(s))
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/flows"
-	"github.com/midge-nats/midge/internal/flows/judge"
+	"github.com/midge-nats/midge/internal/flows/summary"
 	"github.com/midge-nats/midge/internal/trace/show/tracepage"
 )
 
@@ -130,7 +130,11 @@ func (p *picture) newBox(n *node, hasManyAccounts bool) *shape {
 	}
 	if f := n.finding; f != nil {
 		box.Title = tracepage.SanitizeProse(f.Text)
-		box.Rows = append(box.Rows, text{strings.ReplaceAll(string(f.Kind), "_", " "), "marked", p.options.flowAddress(f.Flow), name.Tone})
+		row := text{strings.ReplaceAll(string(f.Kind), "_", " "), "marked", name.Address, name.Tone}
+		if f.Flow.Role != "" {
+			row.Address = p.options.flowAddress(f.Flow)
+		}
+		box.Rows = append(box.Rows, row)
 	}
 	addList := func(heading string, rows []text) {
 		if len(rows) > 0 {
@@ -170,7 +174,7 @@ func (p *picture) listSubjects(lines []flows.Line) (rows []text) {
 			row = p.linkTo(l.To, "reads")
 		case l.To.Role == "":
 			row.Text = "copies"
-		case l.To.Consumer == judge.Ephemeral:
+		case l.To.Consumer == summary.Ephemeral:
 			row = p.linkTo(l.To, "ephemeral consumer")
 		default:
 			row = p.linkTo(l.To, "consumer "+l.To.Consumer)

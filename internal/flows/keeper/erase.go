@@ -73,6 +73,7 @@ func (k *Keeper) eraseLocked(erasures []drops.Erasure) {
 				if s, isChanged := l[i].erase(x, account); isChanged {
 					l[i] = s
 					k.kept[account], k.mustErase = l, true
+					k.forgetPastsLocked(account)
 				}
 			}
 		}

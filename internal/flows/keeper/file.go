@@ -70,6 +70,7 @@ func (k *Keeper) SetFile(f *File, restores bool) {
 	k.erasureMark = 0 // all erasures apply to these steps
 	for account, l := range restored {
 		k.kept[account] = slices.Concat(l, k.kept[account])
+		k.forgetPastsLocked(account)
 		for _, s := range l[max(len(l)-restoredSteps, 0):] {
 			for _, flow := range s.decode().Flows {
 				k.admission.admit(&flow, s.start)

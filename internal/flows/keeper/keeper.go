@@ -71,6 +71,8 @@ type Keeper struct {
 	totals      totals
 	records     memlimit.Records
 	unsaved     map[string]steps
+	pasts       map[string]*pasts // what they point to is guarded by reportMu
+	numPasts    map[string]int
 	erasureMark uint64
 	mustErase   bool // the file has steps that are to be forgotten
 
@@ -93,11 +95,13 @@ func New(s Server) *Keeper {
 		server: s, started: time.Now(), lastTake: time.Now(), admission: newAdmission(),
 		open: make(map[string]*openStep), kept: make(map[string]steps), unsaved: make(map[string]steps),
 		conns: make(map[uint64]client), numConns: make(map[client]int), totals: make(totals),
-		work: make(map[string]*rate.Bucket),
+		work: make(map[string]*rate.Bucket), pasts: make(map[string]*pasts), numPasts: make(map[string]int),
 	}
 	k.records.Shed = func(keepBytes int64) {
 		k.mu.Lock()
 		defer k.mu.Unlock()
+		clear(k.pasts)
+		clear(k.numPasts)
 		k.fitLocked(int(keepBytes))
 	}
 	return k
@@ -257,6 +261,7 @@ func (k *Keeper) forgetEndedLocked(now time.Time) {
 	for account, l := range k.kept {
 		if rest := l.since(later(oldest, k.server.EndOf(account))); len(rest) < len(l) {
 			k.kept[account], k.mustErase = rest, true
+			k.forgetPastsLocked(account)
 		}
 	}
 	maps.DeleteFunc(k.open, func(account string, o *openStep) bool { return o.start.Before(k.server.EndOf(account)) })
@@ -304,6 +309,9 @@ func (k *Keeper) scheduleExpiryLocked(now time.Time) {
 // fitLocked makes the Keeper fit into room, as far as its steps can give way.
 func (k *Keeper) fitLocked(room int) {
 	fixed := len(k.admission.admitted) * flowBytes
+	for _, n := range k.numPasts {
+		fixed += n * pastBytes
+	}
 	k.records.Set(int64(k.server.MeterBytes() + fixed + fit(k.kept, max(room-fixed, room/2), time.Now())))
 }
 

@@ -3,7 +3,6 @@ package keeper
 import (
 	"errors"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -43,7 +42,6 @@ func (k *Keeper) Report(q *flows.Query, pointLength time.Duration, includes func
 	if oldest.Before(head.Until) { // so that the time before the first start does not lower the rates
 		head.Since = later(q.Since, oldest.Truncate(flows.Step).UTC())
 	}
-	b.middle = head.Since.Add(head.Until.Sub(head.Since) / 2)
 	b.sum.Add(&head)
 	// If there are too many flows, those of the latest steps keep their names.
 	slices.SortStableFunc(all, func(x, y step) int { return y.start.Compare(x.start) })
@@ -51,6 +49,9 @@ func (k *Keeper) Report(q *flows.Query, pointLength time.Duration, includes func
 		if s.start.Before(q.Until) && s.end.After(q.Since) {
 			b.addStep(s)
 		}
+	}
+	if q.Findings {
+		k.addPasts(&b.sum, q.Until, b.now, includes)
 	}
 	return b.sum.Report(), nil
 }
@@ -78,7 +79,7 @@ func (k *Keeper) listSteps(includes func(account string) bool) (all steps, oldes
 type reportBuilder struct {
 	query       *flows.Query
 	pointLength time.Duration
-	now, middle time.Time
+	now         time.Time
 	sum         flows.Sum
 }
 
@@ -100,15 +101,12 @@ func (b *reportBuilder) addStep(s step) {
 			f.Series = b.spread(f.Counts, s)
 		}
 		share := s.shareOf(q.Since, q.Until)
-		f.Counts = scale(f.Counts, share)
+		f.Counts = f.Counts.Scale(share)
 		for j := range f.Instances {
-			f.Instances[j].Counts = scale(f.Instances[j].Counts, share)
+			f.Instances[j].Counts = f.Instances[j].Counts.Scale(share)
 		}
 		for j := range f.Interest {
 			f.Interest[j].Span = flows.Span{Start: uint32(s.start.Unix()), End: uint32(s.end.Unix())}
-		}
-		if s.start.Before(b.middle) {
-			f.WaitedEarly = f.Waited
 		}
 		b.sum.AddFlow(f)
 	}
@@ -124,7 +122,7 @@ func (b *reportBuilder) spread(c flows.Counts, s step) (points []flows.Point) {
 	from, to := later(s.start, b.query.Since), earlier(s.end, b.query.Until)
 	for t := from.Truncate(b.pointLength); t.Before(to); t = t.Add(b.pointLength) {
 		share := s.shareOf(later(t, from), earlier(t.Add(b.pointLength), to))
-		points = append(points, flows.Point{Time: t.UTC(), Length: b.pointLength, Counts: scale(c, share)})
+		points = append(points, flows.Point{Time: t.UTC(), Length: b.pointLength, Counts: c.Scale(share)})
 	}
 	return points
 }
@@ -132,18 +130,4 @@ func (b *reportBuilder) spread(c flows.Counts, s step) (points []flows.Point) {
 // shareOf returns the part of s that lies within a period.
 func (s step) shareOf(from, to time.Time) float64 {
 	return float64(earlier(s.end, to).Sub(later(s.start, from))) / float64(s.end.Sub(s.start))
-}
-
-// scale returns a share of c, which is an estimate unless it is all. The times stay, because only their proportions
-// matter.
-func scale(c flows.Counts, share float64) flows.Counts {
-	if share >= 1 {
-		return c
-	}
-	for _, n := range [...]*uint64{&c.Messages, &c.Bytes, &c.Dropped, &c.Requests, &c.Errors, &c.Ignored} {
-		*n = uint64(math.Round(float64(*n) * share))
-	}
-	c.BacklogGrowth = int64(float64(c.BacklogGrowth) * share)
-	c.Sampled = true
-	return c
 }

@@ -26,6 +26,16 @@ type total struct {
 	shown, unshown flows.Counts // by the last call of Keeper.Totals, and since
 	streamAccount  string
 	began, usedAt  time.Time
+	numScrapes     int // the calls of Keeper.Totals that have returned it
+}
+
+// unscraped returns what no scraper has seen. /metrics shows a new series as 0, so the first scrape does not count.
+func (x *total) unscraped() (c flows.Counts) {
+	c.Add(x.unshown)
+	if x.numScrapes == 1 {
+		c.Add(x.shown)
+	}
+	return c
 }
 
 // totals has the totals of each account.
@@ -74,8 +84,8 @@ func (t totals) pruneIfFull(s *Server, now time.Time) {
 	}
 }
 
-// prune removes the totals whose subscription, consumer, client or account is gone. What they have counted since the
-// last scrape goes to their account's flows.Other, so that sums stay right.
+// prune removes the totals whose subscription, consumer, client or account is gone. What no scraper has seen of
+// them goes to their account's flows.Other, so that sums stay right.
 func (t totals) prune(s *Server, now time.Time) {
 	present := s.ListPresent()
 	for account, own := range t {
@@ -86,8 +96,8 @@ func (t totals) prune(s *Server, now time.Time) {
 				continue
 			}
 			delete(own, key)
-			if c := &x.unshown; key != key.RestOfAccount() && (c.Messages > 0 || c.HasFailures()) {
-				t.ensure(key.RestOfAccount(), now).unshown.Add(x.unshown)
+			if c := x.unscraped(); key != key.RestOfAccount() && (c.Messages > 0 || c.HasFailures()) {
+				t.ensure(key.RestOfAccount(), now).unshown.Add(c)
 			}
 		}
 		if len(own) == 0 {
@@ -120,6 +130,7 @@ func (k *Keeper) Totals() (list []flows.Flow) {
 		for key, x := range own {
 			x.shown.Add(x.unshown)
 			x.unshown = flows.Counts{}
+			x.numScrapes++
 			list = append(list, flows.Flow{Key: key})
 			list[len(list)-1].Counts.Add(x.shown)
 		}

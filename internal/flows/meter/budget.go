@@ -15,7 +15,7 @@ const (
 
 // About what the parts of a meter take.
 const (
-	flowBytes     = 384
+	flowBytes     = 448
 	interestBytes = 64
 	timeBytes     = 32
 	bucketBytes   = 272

@@ -162,11 +162,27 @@ func (f *Flow) growOpenDeliveries() bool {
 	return true
 }
 
+// AckKind is what a worker says of a delivery.
+type AckKind uint8
+
+// The kinds of acknowledgements.
+const (
+	Ack AckKind = iota
+	Nak
+	Term
+	InProgress
+)
+
 // CountAck counts an acknowledgement that ends a delivery. It reports whether another one is being timed.
-func (f *Flow) CountAck(ack []byte, isError bool, now mono.Time) (isTiming bool) {
+func (f *Flow) CountAck(ack []byte, kind AckKind, now mono.Time) (isTiming bool) {
 	f.hasResponded = true
-	if isError {
+	switch kind {
+	case Nak:
 		f.counts.Errors++
+		f.counts.Naks++
+	case Term:
+		f.counts.Errors++
+		f.counts.Terminated++
 	}
 	d, key := f.deliveries, keyOf(ack, Received)
 	if at, isOpen := d.open[key]; isOpen {

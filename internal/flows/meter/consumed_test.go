@@ -25,7 +25,7 @@ func TestDeliveriesAllocateNothing(t *testing.T) {
 			}
 		}
 		for _, ack := range acks {
-			m.Consumed(ack, false).CountAck(ack, false, now.Add(time.Millisecond))
+			m.Consumed(ack, false).CountAck(ack, Ack, now.Add(time.Millisecond))
 		}
 	}
 	const runs = 100

@@ -78,6 +78,26 @@ func (f *Flow) CountRequest() { f.counts.Requests++ }
 func (f *Flow) CountUndelivered() {
 	f.CountDropped(1)
 	f.counts.Errors++
+	f.counts.NoResponders++
+}
+
+// countFailure counts a response that is not Success.
+func (f *Flow) countFailure(x *Response) {
+	c := &f.counts
+	switch x.Outcome {
+	case Duplicate:
+		c.Duplicates++
+		return
+	case NoResponders:
+		c.NoResponders++
+	case Rejected:
+		c.Rejected++
+		c.RejectedCode = x.Code
+	default:
+		c.Failed++
+		c.FailedCode = x.Code
+	}
+	c.Errors++
 }
 
 func (f *Flow) countTime(d time.Duration) {

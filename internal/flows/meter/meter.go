@@ -154,7 +154,7 @@ func (m *Meter) take(samples []flows.Sample, t table, role flows.Role, now mono.
 	for name, f := range t {
 		f.commitTimes()
 		c := &f.counts
-		if c.Messages+c.Dropped+c.Errors+c.Ignored == 0 && len(c.Took.Counts) == 0 {
+		if c.IsEmpty() {
 			if now.Sub(f.usedAt) > maxIdleTime && !f.deliveries.areAwaited(now) {
 				t.retire(name)
 			}

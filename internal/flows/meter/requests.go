@@ -183,10 +183,23 @@ func (r *Requests) open(yield func(uint64, *request) bool) {
 	}
 }
 
+// Outcome is what a response says of its request; see flows.Failures.
+type Outcome uint8
+
+// The outcomes.
+const (
+	Success Outcome = iota
+	Duplicate
+	NoResponders
+	Rejected
+	Failed
+)
+
 // Response describes messages that may be responses.
 type Response struct {
 	Count     int
-	IsError   bool
+	Outcome   Outcome
+	Code      uint16 // of the error, or 0
 	IsRequest bool   // it has a reply subject of its own, so only the table can show that it is a response
 	Stream    []byte // that has stored the request, or nil
 }
@@ -222,8 +235,8 @@ func (r *Requests) lookUpAndAnswer(subject []byte, d Direction, x *Response, now
 		if !q.isShared {
 			f.countTime(now.Sub(q.at))
 		}
-		if x.IsError && !q.isOverdue {
-			f.counts.Errors++
+		if x.Outcome != Success && !q.isOverdue {
+			f.countFailure(x)
 		}
 		if x.Stream != nil {
 			f.CountStream(x.Stream)
@@ -260,6 +273,12 @@ func (r *Requests) Awaits(reply []byte) bool {
 	return (i >= 0 && b.isOpen(i)) || r.untimed[Sent].mayHave(reply)
 }
 
+// IsAskedFor reports whether the client has received a request with this reply subject.
+func (r *Requests) IsAskedFor(reply []byte) bool {
+	_, i := r.find(reply, Received)
+	return i >= 0
+}
+
 // Open yields the direction and the time of each request that has had no response. The latest of the untimed
 // requests stands for them all.
 func (r *Requests) Open() iter.Seq2[Direction, mono.Time] {
@@ -294,6 +313,7 @@ func (q *request) giveUp() {
 	q.isOverdue = true
 	if f.isSent || f.hasResponded {
 		f.counts.Errors += uint64(q.count)
+		f.counts.TimedOut += uint64(q.count)
 	} else {
 		f.counts.Ignored += uint64(q.count)
 		f.isListener = true

@@ -54,8 +54,8 @@ func (u *untimed) mayHave(subject []byte) bool { return u.count > 0 && isInbox(s
 // settle takes some of the requests as answered.
 func (u *untimed) settle(x *Response) {
 	u.count -= min(uint32(x.Count), u.count)
-	if x.IsError {
-		u.flow.counts.Errors++
+	if x.Outcome != Success {
+		u.flow.countFailure(x)
 	}
 	if x.Stream != nil && u.flow.IsLive() {
 		u.flow.CountStream(x.Stream)

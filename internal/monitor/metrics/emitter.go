@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -14,11 +15,17 @@ type label struct {
 	name, value string
 }
 
+// accountLabels returns the labels of an account in midge's own metrics. In operator mode, id is a public key.
+func accountLabels(id, name string) []label {
+	return []label{{"account", id}, {"account_name", cmp.Or(name, id)}}
+}
+
 // metricEmitter builds the metrics of one scrape and sends them to Prometheus's channel.
 type metricEmitter struct {
 	out      chan<- prometheus.Metric
 	serverID string                      // must not change after the first metric
 	descs    map[string]*prometheus.Desc // by the metric's name
+	scrape   *scrapeState
 
 	// The labels of the previous metric. The metrics of one consumer, stream or connection follow each other and share
 	// them.
@@ -31,16 +38,25 @@ func (s *metricEmitter) emitGauge(name string, value float64, labels ...label) {
 	s.emit(prometheus.GaugeValue, name, value, labels...)
 }
 
+// emitCounter emits one counter, which is 0 if it is new to the scraper.
+func (s *metricEmitter) emitCounter(name string, value float64, labels ...label) {
+	if s.scrape.isNew(s.scrape.register(seriesKey(name, labels))) {
+		value = 0
+	}
+	s.emit(prometheus.CounterValue, name, value, labels...)
+}
+
 // emitExtra emits f as a counter if its name ends in _total, and as a gauge otherwise.
 func (s *metricEmitter) emitExtra(f ExtraMetric) {
-	kind, labels := prometheus.GaugeValue, []label(nil)
-	if strings.HasSuffix(f.Name, "_total") {
-		kind = prometheus.CounterValue
-	}
+	var labels []label
 	if f.Result != "" {
 		labels = []label{{"result", f.Result}}
 	}
-	s.emit(kind, f.Name, float64(f.Value), labels...)
+	if strings.HasSuffix(f.Name, "_total") {
+		s.emitCounter(f.Name, float64(f.Value), labels...)
+	} else {
+		s.emitGauge(f.Name, float64(f.Value), labels...)
+	}
 }
 
 func (s *metricEmitter) emit(kind prometheus.ValueType, name string, value float64, labels ...label) {
@@ -100,10 +116,6 @@ func (s *metricEmitter) emitGaugeUnlessZero(name string, value float64, labels .
 
 // appendLabels is like append, but never writes to the backing array of its first argument.
 func appendLabels(labels []label, more ...label) []label { return append(slices.Clip(labels), more...) }
-
-func helpText(name string) string {
-	return strings.ReplaceAll(name, "_", " ")
-}
 
 // boolToFloat returns 1 for true and 0 for false.
 func boolToFloat(b bool) float64 {

@@ -20,7 +20,7 @@ func scrapeFlows(t *testing.T, totals ...flows.Flow) string {
 	return w.Body.String()
 }
 
-func TestFlowHasSeventeenSeries(t *testing.T) {
+func TestFlowHasAHundredSeries(t *testing.T) {
 	f := flows.Flow{Key: flows.Key{Account: "A", Role: flows.Receive, Client: "pricing", Subject: "price.*", Queue: "q"}}
 	f.AccountName = "shop"
 	f.Counts = flows.Counts{Messages: 5, Requests: 5, Errors: 2}
@@ -38,8 +38,8 @@ func TestFlowHasSeventeenSeries(t *testing.T) {
 			t.Errorf("no %s in\n%s", want, got)
 		}
 	}
-	if n := strings.Count(got, "\nmidge_flow_"); n != 17 {
-		t.Errorf("%d series, but the manual states 17", n)
+	if n := strings.Count(got, "\nmidge_flow_"); n != 100 {
+		t.Errorf("%d series, but the manual states 100", n)
 	}
 }
 

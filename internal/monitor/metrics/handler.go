@@ -12,8 +12,7 @@ import (
 	"github.com/midge-nats/midge/internal/monitor"
 )
 
-// Source returns the current contents of the monitoring pages. It is called once per scrape, and may be called
-// concurrently. [M-1]
+// Source returns the current contents of the monitoring pages. It is called once per scrape. [M-1]
 type Source func() (*monitor.Snapshot, error)
 
 // Handler serves /metrics in the Prometheus text format. The metrics come from the monitoring pages that the source
@@ -21,25 +20,28 @@ type Source func() (*monitor.Snapshot, error)
 // extras adds the metrics of a component that has no monitoring page. A page that cannot be read is left out and
 // reported in midge_scrape_failed.
 //
-// The collectors are created on the first scrape, so a server that is never scraped does not pay for them.
+// The runtime's collectors are created on the first scrape, so a server that is never scraped does not pay for them.
 func Handler(source Source, flowTotals func() []flows.Flow, extras ...func() []ExtraMetric) http.Handler {
-	first := sync.OnceValue(func() http.Handler {
-		registry := prometheus.NewRegistry()
-		registry.MustRegister(
-			&collector{source: source, flowTotals: flowTotals, extraMetrics: extras},
-			collectors.NewGoCollector(),
-			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		)
-		return promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError})
+	runtimeCollectors := sync.OnceValue(func() []prometheus.Collector {
+		return []prometheus.Collector{collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})}
 	})
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { first().ServeHTTP(w, r) })
+	history := newScrapeHistory()
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// A registry does not pass the request to its collectors, so each request has its own.
+		registry := prometheus.NewRegistry()
+		registry.MustRegister(runtimeCollectors()...)
+		registry.MustRegister(&collector{source: source, flowTotals: flowTotals, extraMetrics: extras, history: history, request: r})
+		promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}).ServeHTTP(w, r)
+	})
 }
 
-// collector is a Prometheus collector that reads a new snapshot on every scrape and keeps no state between scrapes.
+// collector is the Prometheus collector for one request.
 type collector struct {
 	source       Source
 	flowTotals   func() []flows.Flow
 	extraMetrics []func() []ExtraMetric
+	history      *scrapeHistory
+	request      *http.Request
 }
 
 // ExtraMetric is a metric that does not come from a monitoring page. It is a counter if its name ends in _total, and a
@@ -56,7 +58,10 @@ func (c *collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect sends the metrics of every page.
 func (c *collector) Collect(out chan<- prometheus.Metric) {
-	s := &metricEmitter{out: out, descs: make(map[string]*prometheus.Desc)}
+	// Scrapes take turns. An older snapshot that came after a newer one would end series that exist.
+	c.history.mu.Lock()
+	defer c.history.mu.Unlock()
+	s := &metricEmitter{out: out, descs: make(map[string]*prometheus.Desc), scrape: c.history.begin(c.request)}
 	p, err := c.source()
 	if err == nil {
 		s.serverID = p.Varz.ID
@@ -72,6 +77,10 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 		s.emitAccstatz(p.Accstatz)
 		s.emitJsz(p.Jsz)
 		s.emitFlows(c.flowTotals())
+		if p.Findings != nil {
+			s.emitFindings(*p.Findings)
+		}
+		defer s.scrape.finish()
 	}
 	for _, path := range monitor.SnapshotPages {
 		failed := err != nil

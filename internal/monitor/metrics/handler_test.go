@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -141,6 +142,51 @@ func TestJetStreamLabelsNameTheMetaGroup(t *testing.T) {
 	s.Jsz.Meta = &api.MetaGroup{Name: "C", Leader: "two"}
 	if got, want := scrape(t, s, nil), `cluster="C",domain="hub",meta_leader="two"`; !strings.Contains(got, want) {
 		t.Errorf("no %s in\n%s", want, got)
+	}
+}
+
+// In operator mode, an account has a public key and a name.
+func TestOwnMetricsLabelAnAccountAlike(t *testing.T) {
+	x := newTarget(t)
+	x.flows = []flows.Flow{timedFlow("AKEY", "billing", 1)}
+	x.flows[0].AccountName = "shop"
+	s := x.snapshot
+	s.Accstatz.Accounts[0].Account, s.Accstatz.Accounts[0].Name = "AKEY", "shop"
+	s.Jsz.Details[0].ID, s.Jsz.Details[0].Name = "AKEY", "shop"
+	s.Jsz.Details[0].Streams[0].Latencies = new(api.StreamLatencies)
+	s.Findings = &[]monitor.FindingCount{{Account: "AKEY", AccountName: "shop", Kind: "stuck", Count: 1}}
+	if err := json.Unmarshal([]byte(`{"causes":{"accounts":[{}]}}`), s.Jsz); err != nil {
+		t.Fatal(err)
+	}
+	s.Jsz.Causes.Accounts[0].ID, s.Jsz.Causes.Accounts[0].Name = "AKEY", "shop"
+	for line := range strings.Lines(x.get("curl")) {
+		isOwn := strings.HasPrefix(line, "midge_") && strings.Contains(line, "account")
+		if isOwn && !strings.Contains(line, `{account="AKEY",account_name="shop",`) {
+			t.Errorf("%s", line)
+		}
+	}
+}
+
+func TestFindingsAreCountedByAccountAndKind(t *testing.T) {
+	s := snapshot(t)
+	s.Findings = &[]monitor.FindingCount{{Account: "A", Kind: "stuck", Count: 2}, {Kind: "server_gone", Count: 1}}
+	const want = `midge_findings{account="",account_name="",kind="server_gone",server_id="NA"} 1
+midge_findings{account="A",account_name="A",kind="stuck",server_id="NA"} 2
+`
+	if got := scrape(t, s, nil); !strings.Contains(got, want) {
+		t.Errorf("no %s in\n%s", want, got)
+	}
+}
+
+func TestMaxStorageEndsWithTheDisk(t *testing.T) {
+	x := newTarget(t)
+	z := x.snapshot.Jsz
+	z.Config.MaxStore, z.Storage = 1000, 300
+	x.expect("curl", 1000, "jetstream_server_max_storage")
+	for available, want := range map[int64]float64{5000: 1000, 100: 400, 0: 300} {
+		z.AvailableBytes = map[api.Storage]int64{api.FileStorage: available}
+		x.expect("curl", want, "jetstream_server_max_storage")
+		x.expect("curl", float64(available), "midge_storage_available_bytes")
 	}
 }
 

@@ -9,7 +9,10 @@ func (s *metricEmitter) emitJsz(z *api.Jsz) {
 		return
 	}
 	s.emitGauge("jetstream_server_max_memory", float64(z.Config.MaxMemory))
-	s.emitGauge("jetstream_server_max_storage", float64(z.Config.MaxStore))
+	s.emitGauge("jetstream_server_max_storage", float64(maxStorage(z)))
+	for kind, n := range z.AvailableBytes {
+		s.emitGauge("midge_storage_available_bytes", float64(n), label{"storage", string(kind)})
+	}
 	s.emitGauge("jetstream_server_total_streams", float64(z.Streams))
 	s.emitGauge("jetstream_server_total_consumers", float64(z.Consumers))
 	s.emitGauge("jetstream_server_total_messages", float64(z.Messages))
@@ -35,14 +38,25 @@ func (s *metricEmitter) emitJsz(z *api.Jsz) {
 	}
 }
 
+// maxStorage returns max_file_store, or the size that file streams can reach if the disk ends before that. Their share
+// of a limit that they cannot reach would warn nobody.
+func maxStorage(z *api.Jsz) int64 {
+	available, isKnown := z.AvailableBytes[api.FileStorage]
+	if !isKnown {
+		return z.Config.MaxStore
+	}
+	return min(z.Config.MaxStore, int64(z.Storage)+available)
+}
+
 // emitCauses emits every cause for each account that has consumers here, so that a series does not begin with its first
 // alarm. [I-14]
 func (s *metricEmitter) emitCauses(report *api.CauseReport) {
 	for _, a := range report.Accounts {
+		labels := accountLabels(a.ID, a.Name)
 		for _, cause := range api.Causes() {
-			s.emitGauge("midge_consumers", float64(a.Counts[cause]), label{"account", a.Name}, label{"account_id", a.ID}, label{"cause", string(cause)})
+			s.emitGauge("midge_consumers", float64(a.Counts[cause]), appendLabels(labels, label{"cause", string(cause)})...)
 		}
-		s.emitGauge("midge_stream_problems", float64(a.NumProblems), label{"account", a.Name}, label{"account_id", a.ID})
+		s.emitGauge("midge_stream_problems", float64(a.NumProblems), labels...)
 	}
 }
 

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/midge-nats/midge/internal/monitor"
 )
 
@@ -121,8 +119,14 @@ func (s *metricEmitter) emitAccstatz(z *monitor.Accstatz) {
 		s.emitGauge("gnatsd_accstatz_received_messages", float64(a.Received.Msgs), labels...)
 		s.emitGauge("gnatsd_accstatz_received_bytes", float64(a.Received.Bytes), labels...)
 		for reason, n := range a.Dropped {
-			s.emit(prometheus.CounterValue, "midge_dropped_messages_total", float64(n), appendLabels(labels, label{"reason", reason})...)
+			s.emitCounter("midge_dropped_messages_total", float64(n), append(accountLabels(a.Account, a.Name), label{"reason", reason})...)
 		}
+	}
+}
+
+func (s *metricEmitter) emitFindings(counts []monitor.FindingCount) {
+	for _, c := range counts {
+		s.emitGauge("midge_findings", float64(c.Count), append(accountLabels(c.Account, c.AccountName), label{"kind", c.Kind})...)
 	}
 }
 

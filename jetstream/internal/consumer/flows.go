@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/trace/record/event"
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // maxWorkers limits the pairs of a consumer and a connection that a stream tells apart between two takes.
@@ -61,9 +62,18 @@ func (c *Consumer) withdrawFilters() {
 
 // CountRemovedUnread counts messages that a limit has removed before their delivery. Nobody relies on a temporary
 // reader getting all.
-func (c *Consumer) CountRemovedUnread(n uint64) {
+func (c *Consumer) CountRemovedUnread(n uint64, limit api.RemovalCause) {
 	if c.cfg.Durable != "" {
-		c.countInFlow(nil, flows.Counts{Dropped: n})
+		c.countLost(nil, n, flows.FactKey{Kind: flows.FactRemoved, Detail: string(limit)})
+	}
+}
+
+// countLost counts messages that the consumer will never handle, for the reason that key gives.
+func (c *Consumer) countLost(client *core.ClientIdentity, n uint64, key flows.FactKey) {
+	if c.isInFlows() {
+		key.Stream, key.Consumer = c.env.Stream, c.name
+		c.env.Account.NoteFact(flows.Fact{FactKey: key, Count: n})
+		c.countInFlow(client, flows.Counts{Dropped: n})
 	}
 }
 

@@ -41,9 +41,9 @@ func (c *Consumer) observeWith(e *event.Event, p store.Pending, isPending bool) 
 	case event.TimedOut:
 		c.evidence.lastTimeout = c.env.Clock.Now()
 		c.recordFailure(e.Seq, len(c.cfg.BackOff) == 0)
-		c.countInFlow(e.Client, flows.Counts{Errors: 1})
+		c.countInFlow(e.Client, flows.Counts{Errors: 1, Failures: flows.Failures{TimedOut: 1}})
 	case event.GivenUp:
-		c.countInFlow(e.Client, flows.Counts{Dropped: 1})
+		c.countLost(e.Client, 1, flows.FactKey{Kind: flows.FactGivenUp})
 	}
 	c.stream.Observe(c, *e)
 }

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -64,6 +65,7 @@ func (s *Stream) recordDrop(d *event.Drop) {
 	n := 1 + d.NumOthers
 	tally := s.tallyRefusal(d.Reason, d.Refusal, n)
 	isKept := false
+	var example drops.Record
 	describe := func() drops.Record {
 		isKept = true
 		x := s.describeDrop(d)
@@ -79,6 +81,7 @@ func (s *Stream) recordDrop(d *event.Drop) {
 			x.SetError(d.Detail)
 		}
 		keepExample(tally, &x)
+		example = x
 		return x
 	}
 	if d.Origin != "" || d.Reason == drops.BatchAbandoned {
@@ -86,12 +89,30 @@ func (s *Stream) recordDrop(d *event.Drop) {
 	} else {
 		s.Env.Account.RecordDropsOn(d.Subject, d.Reason, n, describe)
 	}
+	s.noteFact(d, &example)
 	if isKept && (d.Reason == drops.StreamLimits || d.Reason == drops.StreamRefused) {
 		s.awaitRetry(d.Header)
 	}
 	if !isKept && d.Reason != drops.Duplicate && hasTraceID(d.Header) {
 		s.recordUnlisted()
 	}
+}
+
+// noteFact counts d for the findings if a limit has refused it, or it is lost as a duplicate. x is its record, or
+// empty.
+func (s *Stream) noteFact(d *event.Drop, x *drops.Record) {
+	fact := flows.Fact{FactKey: flows.FactKey{Kind: flows.FactRefusedMessage, Stream: s.Name}, Count: uint64(1 + d.NumOthers)}
+	switch {
+	case x.IsOtherMessage():
+		fact.Kind = flows.FactReusedID
+	case d.Reason != drops.StreamLimits:
+		return
+	case d.Refusal != nil && drops.IsSubjectFull(d.Refusal.Description): // that is how a job queue takes each job once
+		return
+	case x.Detail != "":
+		fact.Text, fact.Remedy = x.Detail, drops.Remedy(d.Reason.String(), &drops.Record{ErrorKind: x.ErrorKind})
+	}
+	s.Env.Account.NoteFact(fact)
 }
 
 // describeDrop returns the record of d.

@@ -89,7 +89,7 @@ func (rm *remover) recordLoss(c *consumer.Consumer, cause store.RemovalCause, la
 		c.RecordLoss(apiRemovalCauses[cause], state == api.UnhandledUnacknowledged, lastSeq, n, 0)
 		isReplaced := cause == store.CauseMaxMsgsPerSubject
 		if state == api.UnhandledWaiting && cause.IsLimit() && !isReplaced {
-			c.CountRemovedUnread(n)
+			c.CountRemovedUnread(n, apiRemovalCauses[cause])
 		}
 	}
 }

@@ -276,8 +276,8 @@ func TestConsumersAreStuckOnlyWithoutProgress(t *testing.T) {
 			}
 			expectAllWell(t, clients, began)
 			if i%7 == 0 { // the page looks back for a minute
-				if v := page.open(); len(v.Findings) > 0 || len(v.Streams) != 2 {
-					t.Fatalf("after %v, the page has %d streams, and needs attention for %+v", time.Since(began), len(v.Streams), v.Findings)
+				if v, findings := page.open(), page.listFindings(); len(findings) > 0 || len(v.Streams) != 2 {
+					t.Fatalf("after %v, the page has %d streams, and needs attention for %+v", time.Since(began), len(v.Streams), findings)
 				}
 				// /metrics has its causes from here.
 				if causes := testutil.Must(leader.server.MonitorSnapshot()).Jsz.Causes; len(causes.Stuck) > 0 || len(causes.Accounts) == 0 {
@@ -289,7 +289,7 @@ func TestConsumersAreStuckOnlyWithoutProgress(t *testing.T) {
 
 		isBroken.Store(true)
 		time.Sleep(15 * time.Minute)
-		findings := fmt.Sprint(page.open().Findings)
+		findings := fmt.Sprint(page.listFindings())
 		for _, a := range applications {
 			if !strings.Contains(findings, "JOBS > "+a.name) {
 				t.Errorf("%s is not among the findings %s", a.name, findings)

@@ -141,8 +141,8 @@ func TestWhatIsAskedForIsNoProblem(t *testing.T) {
 		if a := causes.Accounts[0]; a.Counts[api.CauseHealthy] != 2 || a.NumProblems > 0 {
 			t.Errorf("the metrics have %+v", causes)
 		}
-		if v := n.newLivePage().open(); len(v.Findings) > 0 {
-			t.Errorf("the page needs attention for %+v", v.Findings)
+		if findings := n.newLivePage().listFindings(); len(findings) > 0 {
+			t.Errorf("the page needs attention for %+v", findings)
 		}
 	})
 }

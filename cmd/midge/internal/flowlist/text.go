@@ -11,14 +11,13 @@ import (
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/flows/flowmap"
-	"github.com/midge-nats/midge/internal/flows/judge"
+	"github.com/midge-nats/midge/internal/flows/summary"
 )
 
 // These limits keep the text on one screen. A filter lifts that of the rows.
 const (
-	maxFindings = 8
-	maxRows     = 12
-	maxMarks    = 8
+	maxRows  = 12
+	maxMarks = 8
 )
 
 // text is the output under way.
@@ -44,7 +43,7 @@ func (l *List) WriteText(w io.Writer) error {
 	} else {
 		t.printFlows()
 	}
-	for _, gap := range judge.Gaps(l.Report, l.before) {
+	for _, gap := range summary.Gaps(l.Report, l.before) {
 		t.printf("%s\n", gap)
 	}
 	_, err := io.WriteString(w, t.out.String())
@@ -55,6 +54,11 @@ func (l *List) countAccounts() int {
 	accounts := make(map[string]bool)
 	for _, f := range l.Report.Flows {
 		accounts[f.Account] = true
+	}
+	for _, f := range l.Report.Findings {
+		if f.Account != "" {
+			accounts[f.Account] = true
+		}
 	}
 	for _, c := range l.changes {
 		accounts[c.Account] = true
@@ -68,21 +72,19 @@ func (t *text) printf(format string, args ...any) {
 
 func (t *text) printFindings() {
 	switch {
-	case len(t.Findings) == 0 && t.Report.Restricted:
+	case len(t.Report.Findings) > 0:
+	case t.Report.Findings == nil:
+		t.printf("This server makes no findings: upgrade it, or connect to another.\n")
+	case t.Report.Restricted:
 		t.printf("Nothing that this user may see needs attention.\n")
 	case len(t.Report.Flows) == 0:
 		t.printf("No messages were counted.\n")
-	case len(t.Findings) == 0 && !judge.SeesAll(t.Report):
+	case !summary.SeesAll(t.Report):
 		t.printf("Nothing needs attention among the clients that are seen.\n")
-	case len(t.Findings) == 0:
-		t.printf("Nothing needs attention.\n")
 	default:
-		t.printf("Needs attention:\n")
+		t.printf("Nothing needs attention.\n")
 	}
-	for _, f := range t.Findings[:min(len(t.Findings), maxFindings)] {
-		t.printf("  %s%s\n", t.account(f.Flow.Account, ": "), f.Text)
-	}
-	t.printRest(len(t.Findings)-maxFindings, "finding")
+	t.out.WriteString(summary.FormatVerdict(&t.Report.Verdict, t.hasManyAccounts))
 }
 
 func (t *text) printFlows() {
@@ -120,9 +122,9 @@ func (t *text) printMarks() {
 	for _, m := range t.marks[max(len(t.marks)-maxMarks, 0):] {
 		what := wording.Text(m.Kind)
 		if m.Name != "" {
-			what += " " + t.account(m.Account, ": ") + judge.Name(m.Name)
+			what += " " + t.account(m.Account, ": ") + summary.Name(m.Name)
 		}
-		t.printf("  %s  %s  %s\n", formatMoment(m.Time), judge.Name(m.Server), what)
+		t.printf("  %s  %s  %s\n", summary.FormatMoment(m.Time), summary.Name(m.Server), what)
 	}
 	t.printRest(len(t.marks)-maxMarks, "mark")
 }
@@ -157,11 +159,11 @@ func (t *text) printRest(n int, noun string) {
 }
 
 func (t *text) row(k flows.Key, cells ...string) string {
-	target := judge.Target(k)
+	target := summary.Target(k)
 	if k.Queue != "" {
-		target += " (queue " + judge.Name(k.Queue) + ")"
+		target += " (queue " + summary.Name(k.Queue) + ")"
 	}
-	return t.account(k.Account, "\t") + strings.Join(append([]string{judge.Name(k.Client), wording.Text(string(k.Role)), target}, cells...), "\t")
+	return t.account(k.Account, "\t") + strings.Join(append([]string{summary.Name(k.Client), wording.Text(string(k.Role)), target}, cells...), "\t")
 }
 
 // account returns the name and the separator, or nothing if all flows are in one account.
@@ -169,16 +171,11 @@ func (t *text) account(name, separator string) string {
 	if !t.hasManyAccounts {
 		return ""
 	}
-	return judge.Name(t.accountName(name)) + separator
+	return summary.Name(t.accountName(name)) + separator
 }
 
 func describePeriod(r *flows.Report) string {
-	return "from " + formatMoment(r.Since) + " to " + formatMoment(r.Until)
-}
-
-// formatMoment formats a time as --since takes it, with the date unless that is today's.
-func formatMoment(t time.Time) string {
-	return strings.TrimPrefix(t.Local().Format(time.DateTime), time.Now().Format(time.DateOnly)+" ")
+	return "from " + summary.FormatMoment(r.Since) + " to " + summary.FormatMoment(r.Until)
 }
 
 func formatChange(format func(float64) string, before, now float64) string {

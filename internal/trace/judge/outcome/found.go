@@ -6,12 +6,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
-	"github.com/midge-nats/midge/internal/trace/record/watch"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -312,34 +310,14 @@ func (d *Drop) Remedy() string {
 	return drops.Remedy(d.Reason, &d.Record)
 }
 
-// IsUnintended reports whether drops for the named reason are losses, or messages that nobody subscribes to. Those
+// isUnintended reports whether drops for the named reason are losses, or messages that nobody subscribes to. Those
 // often have a misspelled subject.
-func IsUnintended(reason string) bool {
+func isUnintended(reason string) bool {
 	return drops.IsLoss(reason) || reason == drops.NoInterest.String()
 }
 
 // mayBeLoss reports whether the message of a record is lost, unless something has made up for the drop since.
 func mayBeLoss(x *drops.Entry) bool {
 	isFailure := (&Drop{Entry: x}).Judge().Status() == Failed && !x.IsAskedForAgain()
-	return isFailure && (IsUnintended(x.Reason) || x.IsOtherMessage())
-}
-
-// NeedsAttention reports whether x is a loss that a healthy system does not have all the time. [I-15]
-func NeedsAttention(x *drops.Entry) bool {
-	isFromClient := x.From != nil && x.From.Kind == "Client"
-	switch {
-	case x.IsConflict(), x.RemovedBy == api.RemovedByTTL, IsReplacement(x.RemovedBy, x.IsJob):
-		// The publisher or the stream's configuration has asked for that.
-	case x.Reason == drops.LinkDown.String() && (x.IsOnSystemLink || (strings.HasPrefix(x.Subject, "$SYS.") && !isFromClient)):
-		// The servers' own messages meet a closing link whenever one stops, or two have dialed each other at once.
-	case x.Reason == drops.NoInterest.String() && x.StoredSubject != "":
-		// A reader has just finished. The stream still has the message, and the consumer has a cause if it is missed.
-	case x.From != nil && strings.HasPrefix(x.From.Name, "midge ") && strings.Contains(x.Subject, ".STREAM.MSG.GET."):
-		// A command has tried whether its user may read a stream's messages.
-	case subject.Matches(x.Subject, watch.RequestSubject("*")):
-		// A nats-server has no responder for that, which is how a watch learns that it must try another server.
-	default:
-		return mayBeLoss(x)
-	}
-	return false
+	return isFailure && (isUnintended(x.Reason) || x.IsOtherMessage())
 }

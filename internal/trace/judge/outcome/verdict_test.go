@@ -211,36 +211,36 @@ func TestListHints(t *testing.T) {
 	}
 }
 
-// A record that midge find calls no loss is none on the live page either. [I-34]
-func TestLossesAndAttention(t *testing.T) {
+// [I-34]
+func TestLosses(t *testing.T) {
 	replaced, byTTL := api.RemovedByMaxMsgsPerSubject, api.RemovedByTTL
 	const conflict = "wrong_last"
 	for name, c := range map[string]struct {
-		reason                 drops.Reason
-		record                 drops.Record
-		isLoss, needsAttention bool
+		reason drops.Reason
+		record drops.Record
+		isLoss bool
 	}{
-		"no subscriber":        {drops.NoInterest, drops.Record{Subject: "a"}, true, true},
-		"no echo":              {drops.NoEcho, drops.Record{Subject: "a"}, false, false},
-		"a retry":              {drops.Duplicate, drops.Record{Comparison: drops.DuplicateSame}, false, false},
-		"a reused id":          {drops.Duplicate, drops.Record{Comparison: drops.DuplicateOtherPayload}, true, true},
-		"a late ack":           {drops.MaxDeliveries, drops.Record{Seq: 1, IsLateAck: true}, false, false},
-		"a newer value":        {drops.StreamLimits, drops.Record{Seq: 1, RemovedBy: replaced}, false, false},
-		"a replaced job":       {drops.StreamLimits, drops.Record{Seq: 1, RemovedBy: replaced, IsJob: true}, true, true},
-		"a refusal with an id": {drops.StreamLimits, drops.Record{Stream: "S", ID: "a"}, false, true},
-		"given up":             {drops.MaxDeliveries, drops.Record{Seq: 1, Consumer: "c"}, false, true},
-		"terminated":           {drops.Terminated, drops.Record{Seq: 1, Consumer: "c", ID: "a"}, true, true},
-		"a delivery":           {drops.SubscriptionDenied, drops.Record{StoredSubject: "a"}, false, true},
-		"its own TTL":          {drops.Expired, drops.Record{Seq: 1, RemovedBy: byTTL}, true, false},
-		"conflict in a bucket": {drops.StreamRefused, drops.Record{Stream: "KV_a", ErrorKind: conflict}, false, false},
-		"conflict in a stream": {drops.StreamRefused, drops.Record{Stream: "S", ErrorKind: conflict}, true, false},
-		"a mirror asks again":  {drops.NoInterest, drops.Record{Subject: "$JS.M.a"}, false, false},
-		"a server's own":       {drops.LinkDown, drops.Record{Subject: "$SYS.SERVER.A.STATSZ"}, true, false},
-		"a watch's request":    {drops.NoInterest, drops.Record{Subject: watch.RequestSubject("A")}, true, false},
+		"no subscriber":        {drops.NoInterest, drops.Record{Subject: "a"}, true},
+		"no echo":              {drops.NoEcho, drops.Record{Subject: "a"}, false},
+		"a retry":              {drops.Duplicate, drops.Record{Comparison: drops.DuplicateSame}, false},
+		"a reused id":          {drops.Duplicate, drops.Record{Comparison: drops.DuplicateOtherPayload}, true},
+		"a late ack":           {drops.MaxDeliveries, drops.Record{Seq: 1, IsLateAck: true}, false},
+		"a newer value":        {drops.StreamLimits, drops.Record{Seq: 1, RemovedBy: replaced}, false},
+		"a replaced job":       {drops.StreamLimits, drops.Record{Seq: 1, RemovedBy: replaced, IsJob: true}, true},
+		"a refusal with an id": {drops.StreamLimits, drops.Record{Stream: "S", ID: "a"}, false},
+		"given up":             {drops.MaxDeliveries, drops.Record{Seq: 1, Consumer: "c"}, false},
+		"terminated":           {drops.Terminated, drops.Record{Seq: 1, Consumer: "c", ID: "a"}, true},
+		"a delivery":           {drops.SubscriptionDenied, drops.Record{StoredSubject: "a"}, false},
+		"its own TTL":          {drops.Expired, drops.Record{Seq: 1, RemovedBy: byTTL}, true},
+		"conflict in a bucket": {drops.StreamRefused, drops.Record{Stream: "KV_a", ErrorKind: conflict}, false},
+		"conflict in a stream": {drops.StreamRefused, drops.Record{Stream: "S", ErrorKind: conflict}, true},
+		"a mirror asks again":  {drops.NoInterest, drops.Record{Subject: "$JS.M.a"}, false},
+		"a server's own":       {drops.LinkDown, drops.Record{Subject: "$SYS.SERVER.A.STATSZ"}, true},
+		"a watch's request":    {drops.NoInterest, drops.Record{Subject: watch.RequestSubject("A")}, true},
 	} {
 		x := &drops.Entry{Reason: c.reason.String(), Record: c.record}
-		if IsLoss(x) != c.isLoss || NeedsAttention(x) != c.needsAttention {
-			t.Errorf("%s: IsLoss is %v, NeedsAttention is %v", name, IsLoss(x), NeedsAttention(x))
+		if IsLoss(x) != c.isLoss {
+			t.Errorf("%s: IsLoss is %v", name, IsLoss(x))
 		}
 	}
 }

@@ -62,10 +62,37 @@ func (v *Viewer) FilterFlows(r *flows.Report, q *flows.Query) {
 		isShown := m.Name == "" || shownClients[flows.Key{Account: m.Account, Client: m.Name, ByUser: m.ByUser}]
 		return hidesName(m.Name, m.ByUser) || (!isShown && (v.IsRestricted || isWithheld))
 	})
+	isWithheld = v.filterFacts(r) || isWithheld
 	if q.Detail != nil { // or the answer would confirm a guessed flow
 		isWithheld = v.IsRestricted
 	}
 	r.Restricted = r.Restricted || isWithheld
+}
+
+// filterFacts applies the rules for flows and drops to the facts of r, and reports whether it has removed any.
+func (v *Viewer) filterFacts(r *flows.Report) (isWithheld bool) {
+	asker, shown := v.asAsker(), r.Facts[:0]
+	for _, x := range r.Facts {
+		request := "STREAM.INFO." + x.Stream
+		if x.Consumer != "" {
+			request = "CONSUMER.INFO." + x.Stream + "." + x.Consumer
+		}
+		isDenial := x.Kind == flows.FactDeniedPublish || x.Kind == flows.FactDeniedSubscribe
+		if (x.Stream != "" && !v.mayRequest(x.Domain, request)) || (isDenial && asker.ShowUser(x.User) != x.User) {
+			isWithheld = true
+			continue
+		}
+		if x.Subject != "" && !v.maySeePattern(x.Subject) {
+			x.Subject = ""
+		}
+		x.User = asker.ShowUser(x.User)
+		if x.Stream != "" && (v.IsRestricted || !asker.MayListUsers || !v.mayRequest(x.Domain, "STREAM.MSG.GET."+x.Stream)) {
+			x.Text, x.Remedy = "", ""
+		}
+		shown = append(shown, x)
+	}
+	r.Facts = shown
+	return isWithheld
 }
 
 // maySeePattern reports whether MaySeeSubject holds for all that s matches. s may have been cut by the limit of flows.
@@ -80,6 +107,13 @@ func HideTopologyInFlows(r *flows.Report, q *flows.Query, domain string) {
 	hideClients(r, q, func(*flows.Flow) bool { return true })
 	r.Paths = slices.DeleteFunc(r.Paths, func(p flows.Path) bool { return p.From.Stream == "" && p.To.Stream == "" })
 	r.Marks, r.Restricted = nil, true
+	r.Facts = slices.DeleteFunc(r.Facts, func(x flows.Fact) bool { return x.Stream == "" })
+	for i := range r.Facts {
+		x := &r.Facts[i]
+		x.Client, x.User = "", ""
+		x.Server = ""
+		x.Text, x.Remedy = "", ""
+	}
 	if len(r.Servers) > 0 {
 		r.Servers = []string{domain}
 	}

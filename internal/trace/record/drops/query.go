@@ -104,6 +104,8 @@ type Gap struct {
 	IsLinkDown bool `json:"link_down,omitempty"`
 	// IsGone is set if that is because the other server is gone, and not because one refuses the other. It is not sent.
 	IsGone bool `json:"-"`
+	// Since is when a server has disconnected, if that is known. It is not sent.
+	Since time.Time `json:"-"`
 	// Behind is set if that link is beyond a leafnode connection. It names the server at the far end of the last such
 	// connection.
 	Behind string `json:"behind,omitempty"`

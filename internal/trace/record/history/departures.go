@@ -63,7 +63,7 @@ func (d *departures) list(account string, links []*core.Conn, since time.Time) (
 		}
 		isRecent := x.time.After(since) && time.Since(x.time) < departureAge
 		if x.account == account && isRecent && !slices.ContainsFunc(links, isBack) {
-			gaps = append(gaps, drops.Gap{Server: x.server, Why: "it disconnected at " + x.time.UTC().Format(time.RFC3339)})
+			gaps = append(gaps, drops.Gap{Server: x.server, Since: x.time, Why: "it disconnected at " + x.time.UTC().Format(time.RFC3339)})
 		}
 	}
 	return gaps

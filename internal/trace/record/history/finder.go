@@ -47,6 +47,8 @@ type Server struct {
 	UnreachableHubs func(account string) []drops.Gap
 	// Flows returns the server's own flows, in the accounts that includes accepts.
 	Flows func(q *flows.Query, pointLength time.Duration, includes func(account string) bool) (*flows.Report, error)
+	// Judge returns the findings of a finished report.
+	Judge func(*flows.Report) flows.Verdict
 	// SweepFlows is called after erasures and purges, which concern the flows too. It must not block.
 	SweepFlows func()
 }

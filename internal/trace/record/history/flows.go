@@ -16,6 +16,7 @@ import (
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/trace/record/disclosure"
+	"github.com/midge-nats/midge/internal/trace/record/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/trace"
 )
@@ -29,6 +30,8 @@ type flowsQuery struct {
 	PointLength time.Duration `json:"point_length"`
 	// IsOperator is set if the asker has the system account. It does not cross leafnode connections.
 	IsOperator bool `json:"operator,omitempty"`
+	// SkipsHubs is set if the query does not cross a leafnode connection to a hub that asks for itself.
+	SkipsHubs bool `json:"skips_hubs,omitempty"`
 	// Way has the id, the time and what concerns leafnodes. Its other fields are not used.
 	Way query `json:"way"`
 }
@@ -56,14 +59,27 @@ func (f *Finder) Flows(asked flows.Query) (*flows.Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	return f.askAsOperator(q)
+}
+
+func (f *Finder) askAsOperator(q *flowsQuery) (*flows.Report, error) {
 	f.claimFlows(q)
 	a, err := f.gatherFlows(nil, q, nil)
 	if err != nil {
 		return nil, err
 	}
 	r := a.finish(q, "")
-	r.Finish()
+	f.finishFlows(r, q)
 	return r, nil
+}
+
+// finishFlows makes the sum of all servers' reports the answer for a user.
+func (f *Finder) finishFlows(r *flows.Report, q *flowsQuery) {
+	r.Finish()
+	if q.Findings {
+		r.Verdict = f.server.Judge(r)
+		r.Flows = slices.DeleteFunc(r.Flows, func(f flows.Flow) bool { return f.IsEmpty() }) // they came for their past
+	}
 }
 
 // ServeFlows implements core.DropFinder.
@@ -95,7 +111,7 @@ func (f *Finder) ServeFlows(c *core.Conn, reply, body []byte) {
 		if !q.IsOperator {
 			v.FilterFlows(r, &q.Query)
 		}
-		r.Finish()
+		f.finishFlows(r, q)
 		text := encodeWithin(min(settings.MaxPayload, maxFlowsResponseBytes), r.Shorten, func() []byte {
 			return encode(flowsResponse{api.Response{Type: flows.ResponseType}, r})
 		})
@@ -245,21 +261,25 @@ func (f *Finder) gatherFlows(from *core.Conn, q *flowsQuery, answered []string) 
 	deadline := time.Now().Add(q.Way.Time)
 	var inside, outside flows.Sum
 	links, view, missing := f.findLinksForFlows(from, q)
-	inside.Add(&flows.Report{Unanswered: missing})
-	addGap := func(c *core.Conn) {
-		sum, names := &inside, []string{cmp.Or(c.Name(), "an unnamed server")}
+	inside.Add(missing)
+	addGap := func(result callResult) {
+		c, sum := result.link, &inside
+		gap, account := drops.Gap{Server: cmp.Or(c.Name(), "an unnamed server"), Why: result.refusal}, ""
 		if c.Kind().IsLeafnode() {
-			sum = &outside
+			sum, account = &outside, c.Account().Name()
 		}
-		if c.PeerIsMidge() {
-			sum.Add(&flows.Report{Unanswered: names})
-		} else {
-			sum.Add(&flows.Report{NotCounted: names})
+		switch {
+		case !c.PeerIsMidge():
+			sum.Add(&flows.Report{NotCounted: []string{gap.Server}})
+		case result.refusal == whySilent:
+			sum.Add(reportGaps(q, account, gap))
+		default:
+			sum.Add(&flows.Report{Unanswered: []string{gap.Server}})
 		}
 	}
 	call := f.beginCall(links, func(c *core.Conn, id uint64) (refusal string) {
 		if !f.sendFlowsQuery(c, id, *q) {
-			return whySilent // an answer about flows gives no reasons
+			return whyDenied // an answer about flows gives no reasons
 		}
 		return ""
 	})
@@ -275,7 +295,7 @@ func (f *Finder) gatherFlows(from *core.Conn, q *flowsQuery, answered []string) 
 		c := result.link
 		a, ok := parseFlowsAnswer(result.body)
 		if !ok {
-			addGap(c)
+			addGap(result)
 			continue
 		}
 		f.acceptFlows(c, a, q)
@@ -290,13 +310,19 @@ func (f *Finder) gatherFlows(from *core.Conn, q *flowsQuery, answered []string) 
 }
 
 // findLinksForFlows returns the links over which q goes on, the account's view, and the servers that lack a link.
-func (f *Finder) findLinksForFlows(from *core.Conn, q *flowsQuery) (links []*core.Conn, view trace.View, missing []string) {
+func (f *Finder) findLinksForFlows(from *core.Conn, q *flowsQuery) (links []*core.Conn, view trace.View, _ *flows.Report) {
+	var missing flows.Sum
 	var gaps report
 	links, view = f.findNextServers(from, &gaps), f.server.Broker.TracePolicy().View
+	missing.Add(reportGaps(q, "", gaps.Inside.Missing...))
 	addLeafnodes := func(name string, acc *core.Account) {
+		var gaps report
 		way := q.Way
 		way.Account = name
 		links = append(links, f.findNextLeafnodes(from, acc, &way, &gaps)...)
+		if len(gaps.Inside.Missing) > 0 {
+			missing.Add(reportGaps(q, name, gaps.Inside.Missing...))
+		}
 	}
 	if q.Account == "" {
 		for _, acc := range slices.Collect(f.server.Broker.Accounts()) {
@@ -309,10 +335,10 @@ func (f *Finder) findLinksForFlows(from *core.Conn, q *flowsQuery) (links []*cor
 			view = acc.DefaultTraceView()
 		}
 	}
-	for _, g := range gaps.Inside.Missing {
-		missing = append(missing, g.Server)
+	if q.SkipsHubs {
+		links = slices.DeleteFunc(links, f.isToAskingHub)
 	}
-	return links, view, missing
+	return links, view, missing.Report()
 }
 
 // sendFlowsQuery sends as much of q as the server behind c may know, and reports whether it has.

@@ -87,6 +87,10 @@ func (a *flowsAnswer) moveToAccount(from, to string) {
 		for i := range r.Paths {
 			r.Paths[i].From.Account, r.Paths[i].To.Account = to, to
 		}
+		r.Facts = slices.DeleteFunc(r.Facts, func(x flows.Fact) bool { return x.Account != from })
+		for i := range r.Facts {
+			r.Facts[i].Account = to
+		}
 		for i := range r.Marks {
 			if m := &r.Marks[i]; m.Name != "" || m.Account != "" {
 				m.Account = to

@@ -11,6 +11,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/recent"
 	"github.com/midge-nats/midge/internal/core"
+	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 )
@@ -48,7 +49,7 @@ func (Witness) NoteDeniedSubscription(c *core.Conn, subj, queue string, limit in
 	if !c.Kind().IsClient() && !isLeafnode {
 		return
 	}
-	if g.Account == nil || max(len(subj), len(queue)) > core.MaxConsumerSubjectBytes || subj == ">" || (limit == 0 && strings.HasSuffix(subj, ">")) {
+	if g.Account == nil || max(len(subj), len(queue)) > core.MaxConsumerSubjectBytes {
 		return
 	}
 	d := &DeniedSubscription{Client: c.Identify(), Limit: limit, IsLeafnode: isLeafnode, subject: subj, queue: queue, at: time.Now()}
@@ -85,11 +86,34 @@ func FindDeniedSubscription(a *core.Account, subj string) *DeniedSubscription {
 	denials := slices.Clone(stateOf(a).denials)
 	stateOf(a).mu.Unlock()
 	for _, d := range slices.Backward(denials) {
-		if subject.Matches(subj, d.subject) && (time.Since(d.at) < deniedSubscriptionMemory || !a.HasLeft(d.Client)) {
+		isListener := d.subject == ">" || (d.Limit == 0 && strings.HasSuffix(d.subject, ">"))
+		if !isListener && subject.Matches(subj, d.subject) && (time.Since(d.at) < deniedSubscriptionMemory || !a.HasLeft(d.Client)) {
 			return d.recheck(a.Broker())
 		}
 	}
 	return nil
+}
+
+// ListMissingSubscriptions returns a fact for each refused subscription whose client is still connected without it. A
+// client subscribes again only when it reconnects, so it does not help that the permissions allow it by now.
+func ListMissingSubscriptions(a *core.Account) (list []flows.Fact) {
+	n := stateOf(a)
+	n.mu.Lock()
+	denials := slices.Clone(n.denials)
+	n.mu.Unlock()
+	for _, d := range denials {
+		c := a.Broker().Conn(d.Client.ConnID)
+		if c == nil || slices.ContainsFunc(c.Subscriptions(), func(s *core.Subscription) bool { return s.Subject() == d.subject }) {
+			continue
+		}
+		key := flows.FactKey{Kind: flows.FactDeniedSubscribe, Account: a.Name(), Client: d.Client.Name, User: d.Client.User}
+		key.Subject = flows.FoldSubject(d.subject)
+		if d.Limit > 0 {
+			key.Kind = flows.FactMaxSubscribe
+		}
+		list = append(list, flows.Fact{FactKey: key, First: d.at})
+	}
+	return list
 }
 
 // recheck returns a copy of d that agrees with the client's present permissions, which a reload may have changed.

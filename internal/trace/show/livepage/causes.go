@@ -4,10 +4,8 @@ package livepage
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
-	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
 	"github.com/midge-nats/midge/internal/trace/show/tracepage"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -15,9 +13,6 @@ import (
 
 // causeUnknown is also the cause of a consumer whose server does not report one.
 const causeUnknown = api.CauseUnknown
-
-// maxStuckFindings limits the stuck consumers among the findings, so that they do not crowd out the others.
-const maxStuckFindings = 10
 
 func (c *ConsumerView) isStuck() bool { return diagnosis.NeedsAttention(c.Cause) }
 
@@ -116,24 +111,19 @@ func countStuck(all []*server) (n int) {
 	return n
 }
 
-// findUnlistedStreams returns a finding for each stream without a leader that no server lists, as when it could not be
-// opened or all its servers are missing. It also counts the streams that are reported by others than their replicas.
-func findUnlistedStreams(all []*server, listed []StreamView) (f findings, numOffline int) {
-	isListed, isDiagnosed := make(map[consumerName]bool, len(listed)), make(map[consumerName]bool)
+// findUnlistedStreams returns the streams without a leader that no server lists, as when they could not be opened or
+// all their servers are missing.
+func findUnlistedStreams(all []*server, listed []StreamView) (list []Finding) {
+	isListed := make(map[consumerName]bool, len(listed))
 	for i := range listed {
 		isListed[listed[i].id] = true
-		isDiagnosed[listed[i].id] = listed[i].noLeader != nil
 	}
 	for _, s := range all {
 		report := s.causes()
 		for i := range report.Stuck {
 			c := &report.Stuck[i]
 			id := consumerName{account: c.Account, stream: c.Stream, system: s.clusterOrServerName()}
-			if c.Consumer != "" || isDiagnosed[id] {
-				continue
-			}
-			numOffline++
-			if isListed[id] {
+			if c.Consumer != "" || isListed[id] {
 				continue
 			}
 			isListed[id] = true
@@ -141,57 +131,10 @@ func findUnlistedStreams(all []*server, listed []StreamView) (f findings, numOff
 			if j := slices.IndexFunc(report.Accounts, func(a api.AccountCauses) bool { return a.ID == c.Account }); j >= 0 {
 				account = report.Accounts[j].Name
 			}
-			f.add(true, "servers/"+serverName(s.Name), "Stream "+tracepage.SanitizeText(c.Stream)+" has no leader", tracepage.SanitizeText(account+": "+c.Text))
+			list = append(list, Finding{
+				Title: "Stream " + tracepage.SanitizeText(c.Stream) + " has no leader", Detail: tracepage.SanitizeText(account + ": " + c.Text),
+			})
 		}
 	}
-	return f, numOffline
-}
-
-// addStuckConsumers adds the stuck consumers, in the order of their causes and then the largest backlog first. A stream
-// without a leader is a finding already.
-func (f *findings) addStuckConsumers(v *View) {
-	type entry struct {
-		*ConsumerView
-		stream *StreamView
-		turn   int // how many earlier entries have the same cause
-	}
-	var stuck []entry
-	numByCause := make(map[api.Cause]int)
-	numOthers := v.NumStuck - v.numOfflineStreams
-	for i := range v.Streams {
-		s := &v.Streams[i]
-		if s.Server == "" {
-			if s.noLeader != nil { // otherwise no server has counted them
-				numOthers -= len(s.Consumers) + s.More
-			}
-			continue
-		}
-		for j := range s.Consumers {
-			if c := &s.Consumers[j]; c.isStuck() {
-				stuck = append(stuck, entry{ConsumerView: c, stream: s})
-			}
-		}
-	}
-	slices.SortStableFunc(stuck, func(a, b entry) int { return cmp.Compare(b.backlog(), a.backlog()) })
-	for i, c := range stuck {
-		stuck[i].turn = numByCause[c.Cause]
-		numByCause[c.Cause]++
-	}
-	// Take from all causes in turn, so that a frequent cause does not hide a rare one.
-	slices.SortFunc(stuck, func(a, b entry) int { return cmp.Or(cmp.Compare(a.turn, b.turn), cmp.Compare(a.rank(), b.rank())) })
-	shown := min(len(stuck), maxStuckFindings)
-	slices.SortStableFunc(stuck[:shown], func(a, b entry) int { return cmp.Compare(a.rank(), b.rank()) })
-	for _, c := range stuck[:shown] {
-		verdict := diagnosis.Verdict(&api.ConsumerSummary{Diagnosis: api.Diagnosis{Cause: c.Cause}})
-		detail := c.stream.Account + ": " + string(c.Cause)
-		if c.Text != "" {
-			detail += ": " + c.Text
-		}
-		*f = append(*f, Finding{Title: fmt.Sprintf("%s > %s %s", c.stream.Name, c.Name, verdict), Detail: detail, Address: c.Address})
-	}
-	numOthers = max(numOthers, len(stuck)) - shown
-	if numOthers > 0 {
-		f.add(false, "streams", wording.CountIrregular(numOthers, "more consumer is", "more consumers are")+
-			" stuck", "midge explain --all-streams lists all of an account")
-	}
+	return list
 }

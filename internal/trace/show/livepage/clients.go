@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/internal/base/recent"
 	"github.com/midge-nats/midge/internal/trace/show/tracepage"
 	"github.com/midge-nats/midge/trace"
 )
@@ -26,28 +25,6 @@ type ClientView struct {
 	RTT           float64 `json:"rtt"`     // milliseconds
 	Pending       int64   `json:"pending"` // bytes
 	Behind        bool    `json:"behind"`  // Pending exceeds toleratedPendingBytes
-}
-
-// recordPending updates s.pending from the latest response to CONNZ.
-func (s *server) recordPending() {
-	next := make(map[uint64][]int64)
-	for i := range s.connz.latest.Conns {
-		if c := &s.connz.latest.Conns[i]; c.Pending > toleratedPendingBytes {
-			next[c.ID] = recent.Append(slices.Clone(s.pending[c.ID]), c.Pending, minCongestedPolls)
-		}
-	}
-	s.pending = next
-}
-
-// countSlowReaders returns the number of clients that have been behind at each of the last polls, and are not catching
-// up.
-func (s *server) countSlowReaders() (n int) {
-	for _, series := range s.pending {
-		if len(series) == minCongestedPolls && series[len(series)-1] >= series[0] {
-			n++
-		}
-	}
-	return n
 }
 
 // clientsOf returns the clients of the responding servers, those with the most pending bytes first.

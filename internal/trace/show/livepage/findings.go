@@ -1,137 +1,80 @@
 package livepage
 
+// This file shows the findings that the servers have made. [I-57]
+
 import (
 	"cmp"
-	"fmt"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/trace/judge/outcome"
+	"github.com/midge-nats/midge/internal/flows"
+	"github.com/midge-nats/midge/internal/flows/flowmap"
+	"github.com/midge-nats/midge/internal/trace/show/tracepage"
 )
 
-// Finding is something that needs an operator's attention.
+const maxFindings = 50
+
+// Finding is an entry of a list that leads to a view.
 type Finding struct {
-	Critical bool   `json:"critical"` // something is down or was cut off, rather than slow or refused
+	Critical bool   `json:"critical"`        // work fails or is lost
+	IsApart  bool   `json:"apart,omitempty"` // it raises nothing
 	Title    string `json:"title"`
 	Detail   string `json:"detail"`
 	Address  string `json:"address"` // of the view with the details, as addressOf returns it
 }
 
-const (
-	maxFindings       = 50
-	findingSpan       = time.Minute // how far back to look for drops, slow consumers and backlog growth
-	minBacklogGrowth  = 100         // messages
-	minCongestedPolls = 5           // in a row; a single poll may meet a burst, such as the responses to the page itself
-)
-
-type findings []Finding
-
-func (f *findings) add(critical bool, path, title, detail string) {
-	*f = append(*f, Finding{critical, title, detail, addressOf(path)})
+// listFindings returns the findings of a verdict, and after them those that raise nothing.
+func listFindings(v *flows.Verdict, o *flowmap.Options) []Finding {
+	list := []Finding{}
+	for i := range v.Findings {
+		list = append(list, showFinding(&v.Findings[i], o))
+	}
+	for _, part := range []struct {
+		label    string
+		findings []flows.Finding
+	}{{"Expected: ", v.Expected}, {"Too new to judge: ", v.New}} {
+		for i := range part.findings {
+			f := showFinding(&part.findings[i], o)
+			f.Critical, f.IsApart = false, true
+			f.Title = part.label + f.Title
+			list = append(list, f)
+		}
+	}
+	if n := len(list) - maxFindings; n > 0 {
+		more := Finding{
+			IsApart: list[maxFindings].IsApart, Title: wording.Count(n, "more finding"), Detail: "midge flows --json lists them", Address: "overview",
+		}
+		list = append(list[:maxFindings], more)
+	}
+	return list
 }
 
-// findingsOf returns the findings for a view, the worst first: what is down, what loses messages, what stands still,
-// and what is slow.
-func findingsOf(v *View, t trends) []Finding {
-	f := findings{}
-	f.addOutages(v, t)
-	f.addProblems(v)
-	f.addStuckConsumers(v)
-	f.addUnintendedDrops(v.Drops, time.UnixMilli(v.Time).Add(-findingSpan))
-	f.addDelays(v, t)
-	return f[:min(len(f), maxFindings)]
-}
-
-// addOutages adds the critical findings.
-func (f *findings) addOutages(v *View, t trends) {
-	for _, s := range v.Servers {
-		if s.Silent > 0 {
-			f.add(true, "servers/"+s.Name, "Server "+s.Name+" does not respond", fmt.Sprintf("Last heard %v ago", time.Duration(s.Silent)*time.Second))
-		}
+func showFinding(f *flows.Finding, o *flowmap.Options) Finding {
+	detail := "Began " + wording.Duration(time.Since(f.Since).Truncate(time.Second)) + " ago. " + f.Remedy
+	if f.Account != "" {
+		detail = cmp.Or(f.AccountName, f.Account) + ": " + detail
 	}
-	for _, name := range listUnseenServers(v) {
-		f.add(true, "streams", "Server "+name+" does not respond", "The leaders of its streams report it offline")
-	}
-	for i := range v.Streams {
-		if s := &v.Streams[i]; s.Server == "" {
-			f.add(true, "streams/"+s.Key, "Stream "+s.Name+" has no leader", "It cannot store messages for account "+s.Account)
-		}
-	}
-	*f = append(*f, v.UnlistedStreams...)
-	for _, s := range v.Servers {
-		if slow := int(t["server/"+s.Name].sum()); slow > 0 {
-			f.add(true, "servers/"+s.Name, wording.Count(slow, "slow consumer")+" on "+s.Name, "Exceeded max_pending or write_deadline")
-		}
+	return Finding{
+		Critical: f.IsCritical(), Title: tracepage.SanitizeProse(f.Text), Detail: tracepage.SanitizeProse(strings.TrimSpace(detail)),
+		Address: locateFinding(f, o),
 	}
 }
 
-// listUnseenServers returns the servers with an offline replica that the page has not heard, because they were down
-// before it opened.
-func listUnseenServers(v *View) (names []string) {
-	for i := range v.Streams {
-		for _, r := range v.Streams[i].Replicas {
-			isShown := func(s ServerView) bool { return s.Name == r.Server }
-			if r.State == replicaOffline && !slices.Contains(names, r.Server) && !slices.ContainsFunc(v.Servers, isShown) {
-				names = append(names, r.Server)
-			}
-		}
+// locateFinding returns the address of the view that says most about a finding.
+func locateFinding(f *flows.Finding, o *flowmap.Options) string {
+	hasFlow := f.Flow.Role != ""
+	switch {
+	case f.Consumer != "" && f.Kind != flows.KindNoConsumer && (!hasFlow || f.Kind.Rank() <= flows.KindStuck.Rank()):
+		return consumerName{account: f.Account, stream: f.Stream, consumer: f.Consumer}.address()
+	case hasFlow:
+		return strings.TrimPrefix(o.FlowAddress(f.Flow), "#/")
+	case f.Stream != "":
+		return addressOf("streams/" + o.AccountName(f.Account) + "/" + tracepage.SanitizeText(f.Stream))
+	case f.Account == "":
+		return "servers"
+	case f.Kind == flows.KindDenied || f.Kind == flows.KindMaxPayload:
+		return "drops"
 	}
-	return names
-}
-
-// addDelays adds the replicas, clients, links and consumers that lag.
-func (f *findings) addDelays(v *View, t trends) {
-	for i := range v.Streams {
-		s := &v.Streams[i]
-		for _, r := range s.Replicas {
-			if s.Server != "" && (r.State == replicaOffline || r.State == replicaBehind) {
-				detail := s.Account + ": on " + r.Server
-				if r.State == replicaBehind { // a new leader does not know what an offline replica has
-					detail += fmt.Sprintf(", with a lag of %d", r.Lag)
-				}
-				f.add(false, "streams/"+s.Key, "A replica of "+s.Name+" is "+r.State, detail)
-			}
-		}
-	}
-	for _, s := range v.Servers {
-		if s.numSlowReaders > 0 {
-			f.add(false, "clients", wording.CountIrregular(s.numSlowReaders, "client reads", "clients read")+" too slowly", "Messages are piling up on "+s.Name)
-		}
-	}
-	for _, l := range v.Links {
-		if t["link/"+v.linkKey(l)].isLasting() {
-			f.add(false, "links/"+v.linkKey(l), "A "+l.Kind+" is congested",
-				fmt.Sprintf("%d KB pending between %s and %s", l.Pending>>10, v.Servers[l.From].Name, v.Servers[l.To].Name))
-		}
-	}
-	// A server that reports causes knows better whether a backlog is a batch, a pause or a consumer that falls behind.
-	for _, s := range v.Streams {
-		if t["stream/"+s.Key].growth() >= minBacklogGrowth && len(s.Consumers) > 0 && !s.reportsCauses {
-			c := slices.MaxFunc(s.Consumers, func(a, b ConsumerView) int { return cmp.Compare(a.backlog(), b.backlog()) })
-			f.add(false, "streams/"+s.Key, "The backlog of "+s.Name+" is growing",
-				fmt.Sprintf("%s: consumer %q is %d messages behind", s.Account, c.Name, c.backlog()))
-		}
-	}
-}
-
-// addUnintendedDrops adds the unintended drops since the given time, the most frequent first.
-func (f *findings) addUnintendedDrops(all []DropView, since time.Time) {
-	for _, d := range slices.SortedFunc(slices.Values(all), func(a, b DropView) int {
-		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Reason, b.Reason))
-	}) {
-		isRoutine := func(x DropExampleView) bool { return !outcome.NeedsAttention(&x.record.Entry) }
-		// The rate counts the routine drops too, so it says nothing unless there are none.
-		if !outcome.IsUnintended(d.Reason) || slices.ContainsFunc(d.Last, isRoutine) {
-			d.Last, d.Rate = slices.DeleteFunc(slices.Clone(d.Last), isRoutine), 0
-		}
-		if d.Rate <= 0 && d.latest().Before(since) {
-			continue
-		}
-		title, text := "Messages are dropped", cmp.Or(d.Text, d.Reason)
-		if len(d.Last) > 0 && d.Last[0].Subject != "" {
-			title, text = "Drops on "+cmp.Or(d.Last[0].Stored, d.Last[0].Subject), d.Last[0].record.Explain()
-		}
-		f.add(false, "drops", title, d.Account+": "+text)
-	}
+	return "clients"
 }

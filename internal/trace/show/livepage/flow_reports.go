@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/flows"
-	"github.com/midge-nats/midge/internal/flows/judge"
+	"github.com/midge-nats/midge/internal/flows/summary"
 	"github.com/midge-nats/midge/internal/trace/show/tracepage"
 )
 
@@ -43,16 +43,18 @@ func parsePeriod(query url.Values) (p period, err error) {
 // flowReports is what the servers have said about a period. It is immutable.
 type flowReports struct {
 	*flows.Report
-	period   period
-	at       time.Time
-	findings []judge.Finding
-	changes  []judge.Change // against the period before
+	period  period
+	at      time.Time
+	verdict flows.Verdict    // what is open now, unless the period has an end
+	changes []summary.Change // against the period before
 }
 
 // flowCache holds the latest reports, so that more viewers, or a filter being typed, cause no more requests.
 type flowCache struct {
 	mu     sync.Mutex // held during the requests
 	latest *flowReports
+	open   flows.Verdict
+	openAt time.Time
 }
 
 // reportsOn returns the reports on the period that an address names.
@@ -67,39 +69,52 @@ func (h *viewBroadcaster) reportsOn(query url.Values) (*flowReports, error) {
 	cache := &cmp.Or(h.collected.Load(), &collectedData{}).flows
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
-	if r := cache.latest; r != nil && r.period == p && time.Since(r.at) < max(minReportAge, p.last/reportsPerPeriod) {
-		return r, nil
+	if r := cache.latest; r == nil || r.period != p || time.Since(r.at) >= max(minReportAge, p.last/reportsPerPeriod) {
+		cache.latest, err = h.askForReports(p)
 	}
-	now, err := h.system.Flows(flows.Query{Since: cmp.Or(p.until, time.Now()).Add(-p.last), Until: p.until})
+	if err != nil || !p.until.IsZero() {
+		return cache.latest, err
+	}
+	if time.Since(cache.openAt) >= minReportAge {
+		open, err := h.system.Flows(flows.Query{Findings: true})
+		if err != nil {
+			return nil, err
+		}
+		cache.open, cache.openAt = open.Verdict, time.Now()
+	}
+	r := *cache.latest
+	r.verdict = cache.open
+	return &r, nil
+}
+
+func (h *viewBroadcaster) askForReports(p period) (*flowReports, error) {
+	now, err := h.system.Flows(flows.Query{Since: cmp.Or(p.until, time.Now()).Add(-p.last), Until: p.until, Findings: !p.until.IsZero()})
 	if err != nil {
 		return nil, err
 	}
-	r := &flowReports{Report: now, period: p}
-	// The page has its own findings about drops, which know the reasons and leave out the harmless ones.
-	r.findings = slices.DeleteFunc(judge.Findings(now), func(f judge.Finding) bool { return f.Kind == judge.Dropped })
+	r := &flowReports{Report: now, period: p, verdict: now.Verdict}
 	if len(now.Unanswered) == 0 { // otherwise the figures lack a part, and the request would wait again
 		before, err := h.system.Flows(flows.Query{Since: now.Since.Add(-p.last), Until: now.Since})
 		if err == nil && len(before.Flows) > 0 && len(before.Unanswered) == 0 {
-			r.changes = judge.Compare(now, before)
+			r.changes = summary.Compare(now, before)
 		}
 	}
 	r.at = time.Now()
-	cache.latest = r
 	return r, nil
 }
 
 // Timeline is what charts show. Its times are Unix milliseconds.
 type Timeline struct {
-	Since  int64         `json:"since"`
-	Until  int64         `json:"until"`
-	Total  judge.Figures `json:"total"` // of the whole period
-	Points []PointView   `json:"points"`
-	Marks  []MarkView    `json:"marks"` // the newest first
+	Since  int64           `json:"since"`
+	Until  int64           `json:"until"`
+	Total  summary.Figures `json:"total"` // of the whole period
+	Points []PointView     `json:"points"`
+	Marks  []MarkView      `json:"marks"` // the newest first
 }
 
 // PointView has the figures of one step, at its middle.
 type PointView struct {
-	judge.Figures
+	summary.Figures
 	Time int64 `json:"time"`
 }
 
@@ -115,7 +130,7 @@ func timelineOf(r *flows.Report, series []flows.Point, marks []flows.Mark) Timel
 	add := func(from time.Time, length time.Duration, c flows.Counts) {
 		length = min(length, r.Until.Sub(from))
 		if length >= flows.Step/4 { // a step that has just begun has no rate to speak of
-			t.Points = append(t.Points, PointView{judge.FiguresOf(c, length), from.Add(length / 2).UnixMilli()})
+			t.Points = append(t.Points, PointView{summary.FiguresOf(c, length), from.Add(length / 2).UnixMilli()})
 		}
 	}
 	// A step without traffic has no point in a series. Two at the ends of a gap draw it as zero.
@@ -136,7 +151,7 @@ func timelineOf(r *flows.Report, series []flows.Point, marks []flows.Mark) Timel
 		end, step = p.Time.Add(p.Length), p.Length
 	}
 	addGap(r.Until)
-	t.Total = judge.FiguresOf(total, r.Until.Sub(r.Since))
+	t.Total = summary.FiguresOf(total, r.Until.Sub(r.Since))
 	for _, m := range marks {
 		t.Marks = append(t.Marks, MarkView{m.Time.UnixMilli(), describeMark(m)})
 	}

@@ -12,12 +12,11 @@ import (
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/flows/flowmap"
-	"github.com/midge-nats/midge/internal/flows/judge"
+	"github.com/midge-nats/midge/internal/flows/summary"
 	"github.com/midge-nats/midge/internal/trace/show/tracepage"
 )
 
 const (
-	maxFlowFindings   = 20
 	maxShownChanges   = 3
 	maxShownInstances = 50
 )
@@ -28,7 +27,7 @@ type Coverage struct {
 	SeesAll bool     `json:"seesAll"` // no client is missing
 }
 
-// MapView is the content of the first view, apart from the findings of the poll.
+// MapView is the content of the first view.
 type MapView struct {
 	*flowmap.Map
 	Coverage
@@ -52,7 +51,7 @@ type FlowDetail struct {
 
 // InstanceView is one connection's part of a flow.
 type InstanceView struct {
-	judge.Figures
+	summary.Figures
 	Name      string `json:"name"`
 	Server    string `json:"server"`
 	CID       uint64 `json:"cid"`
@@ -73,7 +72,7 @@ func (h *viewBroadcaster) mapOptions(r *flowReports, query url.Values) *flowmap.
 	}
 	return &flowmap.Options{
 		Account: query.Get("account"), Filter: strings.TrimSpace(query.Get("q")), Kept: query.Get("kept"),
-		Findings: r.findings, AccountName: h.latestSnapshot().accountName,
+		Findings: r.verdict.Findings, AccountName: h.latestSnapshot().accountName,
 		FilterAddress: func(filter string) string {
 			return link("overview", map[string]string{"q": filter, "account": query.Get("account")})
 		},
@@ -93,8 +92,8 @@ func (h *viewBroadcaster) lookUpMap(_ context.Context, query url.Values) (*MapVi
 		return nil, err
 	}
 	o := h.mapOptions(r, query)
-	v := &MapView{Findings: []Finding{}, Changes: []Finding{}, Accounts: []string{}, Timeline: timelineOf(r.Report, r.Total, r.Marks)}
-	v.Coverage = Coverage{judge.Gaps(r.Report), judge.SeesAll(r.Report)}
+	v := &MapView{Findings: listFindings(&r.verdict, o), Changes: []Finding{}, Accounts: []string{}, Timeline: timelineOf(r.Report, r.Total, r.Marks)}
+	v.Coverage = Coverage{summary.Gaps(r.Report), summary.SeesAll(r.Report)}
 	v.Map, err = flowmap.Draw(r.Report, o)
 	if err != nil {
 		return nil, err
@@ -103,31 +102,17 @@ func (h *viewBroadcaster) lookUpMap(_ context.Context, query url.Values) (*MapVi
 		v.Accounts = append(v.Accounts, o.AccountName(r.Flows[i].Account))
 	}
 	v.Accounts = slices.Compact(v.Accounts)
-	for _, f := range r.findings[:min(len(r.findings), maxFlowFindings)] {
-		v.Findings = append(v.Findings, flowFinding(f, o))
-	}
-	if n := len(r.findings) - maxFlowFindings; n > 0 {
-		v.Findings = append(v.Findings, Finding{Title: wording.Count(n, "more finding"), Detail: "midge flows lists them", Address: "overview"})
-	}
 	for _, c := range r.changes {
-		isFound := slices.ContainsFunc(r.findings, func(f judge.Finding) bool { return f.Flow == c.Key })
+		isFound := slices.ContainsFunc(r.verdict.Findings, func(f flows.Finding) bool { return f.Flow == c.Key })
 		if c.What != "" && !isFound && !flowmap.IsCall(c.Key) && len(v.Changes) < maxShownChanges {
 			row := o.RowOf(&flows.Flow{Key: c.Key}, r.period.last)
 			detail := fmt.Sprintf("%s: %s in the %s before.", row.Account, flowmap.DescribeChange(c), wording.Duration(r.period.last))
-			v.Changes = append(v.Changes, Finding{false, "Changed: " + row.Client + " " + row.Does + " " + row.Object, detail, row.Address[len("#/"):]})
+			v.Changes = append(v.Changes, Finding{
+				IsApart: true, Title: "Changed: " + row.Client + " " + row.Does + " " + row.Object, Detail: detail, Address: row.Address[len("#/"):],
+			})
 		}
 	}
 	return v, nil
-}
-
-func flowFinding(f judge.Finding, o *flowmap.Options) Finding {
-	title := map[judge.Kind]string{judge.NoResponse: "No response on ", judge.Slow: "A slow instance on ", judge.Behind: "Growing delay on "}[f.Kind]
-	return Finding{
-		Critical: f.IsCritical(),
-		Title:    tracepage.SanitizeText(cmp.Or(title, "Errors on ") + judge.Target(f.Flow)),
-		Detail:   tracepage.SanitizeProse(o.AccountName(f.Flow.Account) + ": " + f.Text),
-		Address:  o.FlowAddress(f.Flow)[len("#/"):],
-	}
 }
 
 // lookUpFlow answers /ui/flow. A flow that had no traffic in the period has figures of zero.
@@ -154,11 +139,11 @@ func (h *viewBroadcaster) lookUpFlow(_ context.Context, query url.Values) (*Flow
 		Row: o.RowOf(flow, detail.Until.Sub(detail.Since)), Findings: []Finding{}, Instances: r.instancesBeside(key),
 		Timeline: timelineOf(detail, flow.Series, r.marksOf(key)),
 		// The instances are from one report and the charts from the other, and a server may have answered only once.
-		Coverage: Coverage{judge.Gaps(r.Report, detail), judge.SeesAll(r.Report) && judge.SeesAll(detail)},
+		Coverage: Coverage{summary.Gaps(r.Report, detail), summary.SeesAll(r.Report) && summary.SeesAll(detail)},
 	}
-	for _, f := range r.findings {
-		if sharesWork(f.Flow, key) || (flow.Requests > 0 && f.Affects(key)) {
-			v.Findings = append(v.Findings, flowFinding(f, o))
+	for _, f := range r.verdict.Findings {
+		if sharesWork(f.Flow, key) || slices.Contains(f.Affected, key) {
+			v.Findings = append(v.Findings, showFinding(&f, o))
 		}
 	}
 	switch {
@@ -226,12 +211,12 @@ func (r *flowReports) instancesBeside(key flows.Key) []InstanceView {
 			continue
 		}
 		for _, part := range f.Instances {
-			isNamed := func(o judge.Finding) bool {
+			isNamed := func(o flows.Finding) bool {
 				return o.Flow == f.Key && o.Instance != nil && *o.Instance == part.Instance
 			}
 			list = append(list, InstanceView{
-				Figures: judge.FiguresOf(part.Counts, span), Name: tracepage.SanitizeText(cmp.Or(part.Name, f.Client)),
-				Server: serverName(part.Server), CID: part.CID, StandsOut: slices.ContainsFunc(r.findings, isNamed),
+				Figures: summary.FiguresOf(part.Counts, span), Name: tracepage.SanitizeText(cmp.Or(part.Name, f.Client)),
+				Server: serverName(part.Server), CID: part.CID, StandsOut: slices.ContainsFunc(r.verdict.Findings, isNamed),
 			})
 		}
 	}

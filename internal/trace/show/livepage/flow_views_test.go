@@ -125,7 +125,7 @@ func TestViewersShareReports(t *testing.T) {
 			return slowedService(q)
 		}}}
 		h.collected.Store(&collectedData{state: newSystemState()})
-		for i, want := range []int{2, 2, 2, 4} {
+		for i, want := range []int{3, 3, 3, 6} { // the period, the one before, and the findings
 			if _, err := h.lookUpMap(t.Context(), url.Values{"q": {"work"[:i]}}); err != nil || requests != want {
 				t.Errorf("after %d s: %d requests, want %d; %v", i, requests, want, err)
 			}

@@ -34,39 +34,54 @@ func TestCausesOfConsumers(t *testing.T) {
 	if want := []string{"S 30 filter_matches_nothing", "U 1 unknown", "T 1 healthy"}; !slices.Equal(got, want) {
 		t.Errorf("streams %q, want %q", got, want)
 	}
-	first := Finding{Title: "S > c0\ufffd is stuck", Detail: "A: filter_matches_nothing: no match", Address: "consumers/K/S/c0%E2%80%AE"}
-	if f := v.Findings; len(f) != maxStuckFindings+1 || f[0] != first || f[maxStuckFindings].Title != "25 more consumers are stuck" {
-		t.Errorf("findings %+v", f)
+	if c := v.Streams[0].Consumers[0]; c.Name != "c0\ufffd" || c.Text != "no match" || c.Address != "consumers/K/S/c0%E2%80%AE" || v.NumStuck != 35 {
+		t.Errorf("%d are stuck, and the first is %+v", v.NumStuck, c)
 	}
 }
 
-func TestFindingsIncludeARareCause(t *testing.T) {
-	consumers := slices.Repeat([]ConsumerView{{Name: "idle", Cause: "no_client"}}, 2*maxStuckFindings)
-	consumers = append(consumers, ConsumerView{Name: "typo", Cause: "filter_matches_nothing"})
-	var f findings
-	f.addStuckConsumers(&View{Streams: []StreamView{{Name: "S", Server: "a", Consumers: consumers}}})
-	if len(f) != maxStuckFindings+1 || f[maxStuckFindings-1].Title != "S > typo is stuck" {
-		t.Errorf("findings %+v", f)
+// A replicated stream is listed once, with the figures of its own and its consumers' leaders, until it loses its
+// leader.
+func TestReplicatedStreamIsListedOnce(t *testing.T) {
+	jsz := func(server, peers string, pending int) string {
+		return fmt.Sprintf(`%s JSZ {"account_details": [{"name": "A", "stream_detail": [{"name": "S", "cluster": {"leader": "a", "replicas": [%s]},
+			"consumer_detail": [{"name": "c", "num_pending": %d, "cluster": {"leader": "b"}}]}]}]}`, server, peers, pending)
+	}
+	p := newPoller()
+	v := p.poll(jsz("a", `{"name": "b", "lag": 700}`, 0), jsz("b", `{"name": "a"}`, 120))
+	if len(v.Streams) != 1 || v.Streams[0].Waiting != 120 ||
+		!slices.Equal(v.Streams[0].Replicas, []ReplicaView{{"a", replicaLeader, 0}, {"b", replicaBehind, 700}}) {
+		t.Errorf("streams %+v", v.Streams)
+	}
+	for range time.Minute / defaultInterval {
+		v = p.poll(jsz("b", `{"name": "a"}`, 120))
+	}
+	if len(v.Streams) != 1 || v.Streams[0].Server != "" {
+		t.Errorf("without a, the streams are %+v", v.Streams)
 	}
 }
 
-// A stream that could not be opened is named. The consumers on a silent server do not lessen the number of the stuck
-// ones. [I-14]
-func TestFindingsOfStreamsWithoutLeader(t *testing.T) {
+// A paused consumer does not count as stuck. [I-14]
+func TestPausedConsumerIsNotStuck(t *testing.T) {
+	v := newPoller().poll(`a JSZ {"causes": {"accounts": [{"counts": {"healthy": 1, "paused": 1, "no_client": 2}}]}}`)
+	if v.NumStuck != 2 {
+		t.Errorf("%d are stuck, want 2", v.NumStuck)
+	}
+}
+
+// A stream that could not be opened is named, beside that of a silent server. [I-14]
+func TestStreamsWithoutLeaderAreNamed(t *testing.T) {
 	p := newPoller()
 	p.poll(`gone JSZ {"causes": {}, "account_details": [{"name": "A", "id": "K", "stream_detail": [{"name": "BIG", "state": {"consumer_count": 10000}}]}]}`)
 	var v *View
-	for range findingSpan / defaultInterval {
+	for range time.Minute / defaultInterval {
 		v = p.poll(`a JSZ {"causes": {"accounts": [{"name": "A", "id": "K", "counts": {"no_leader": 1, "no_client": 500}}],
 			"stuck": [{"account": "K", "stream": "BROKEN", "cause": "no_leader", "text": "it is offline."}]}}`)
 	}
-	var got []string
-	for _, f := range v.Findings {
-		got = append(got, f.Title)
+	if len(v.Streams) != 1 || v.Streams[0].Name != "BIG" || v.Streams[0].Server != "" {
+		t.Errorf("streams %+v", v.Streams)
 	}
-	want := []string{"Server gone does not respond", "Stream BIG has no leader", "Stream BROKEN has no leader", "500 more consumers are stuck"}
-	if !slices.Equal(got, want) || v.Findings[2].Detail != "A: it is offline." {
-		t.Errorf("findings %+v, want %q", v.Findings, want)
+	if want := []Finding{{Title: "Stream BROKEN has no leader", Detail: "A: it is offline."}}; !slices.Equal(v.UnlistedStreams, want) {
+		t.Errorf("the unlisted streams are %+v, want %+v", v.UnlistedStreams, want)
 	}
 }
 

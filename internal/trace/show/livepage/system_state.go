@@ -26,8 +26,6 @@ type server struct {
 	connz    lastTwoResponses[connz]
 	jsz      lastTwoResponses[jsz]
 	dropz    lastTwoResponses[dropz]
-
-	pending map[uint64][]int64 // by client ID: the bytes at the last polls in a row that found it behind
 }
 
 // systemState holds the latest state of all servers in the system. Only the polling loop may access its fields, with
@@ -35,7 +33,6 @@ type server struct {
 type systemState struct {
 	servers      map[string]*server // by ID
 	pollingSince time.Time          // when the page was last opened
-	trends       trends
 	recentDrops  recentDrops
 	snapshot     atomic.Pointer[snapshot]
 }
@@ -68,8 +65,6 @@ func (k *systemState) update(in *responseInbox, now time.Time) *View {
 		v.Notes = append(v.Notes, "Some servers sent more than the page can process: "+
 			wording.CountIrregular(in.numDropped, "response is", "responses are")+" left out.")
 	}
-	k.trends = k.trends.next(v)
-	v.Findings = findingsOf(v, k.trends)
 	k.snapshot.Store(k.takeSnapshot(v))
 	return v
 }
@@ -111,9 +106,6 @@ func (k *systemState) addResponse(resp response) {
 		s = &server{firstHeard: resp.receivedAt}
 		k.servers[e.Server.ID] = s
 	}
-	if resp.receivedAt.Sub(s.lastHeard) > findingSpan { // the page was closed, so the polls are not in a row
-		s.pending = nil
-	}
 	s.serverIdentity, s.lastHeard = e.Server, resp.receivedAt
 	switch resp.page {
 	case "STATSZ":
@@ -130,7 +122,6 @@ func (k *systemState) addResponse(resp response) {
 		s.leafz.decode(e.Data, resp.receivedAt)
 	case "CONNZ":
 		s.connz.decode(e.Data, resp.receivedAt)
-		s.recordPending()
 	case "JSZ":
 		s.jsz.decode(e.Data, resp.receivedAt)
 	case "DROPZ":

@@ -43,9 +43,6 @@ func TestRatesComeFromCounters(t *testing.T) {
 	if s, l := v.Servers[0], v.Links[0]; s.In != 10 || s.Drops != 3 || s.Behind != 0 || v.Drops[0].Rate != 3 || l.Forward != 1 || l.Back != 4 {
 		t.Errorf("the rates are %+v, %+v and %+v", s, l, v.Drops)
 	}
-	if n := len(p.trends["server/a"]); n != int(findingSpan/defaultInterval) {
-		t.Errorf("%d polls are remembered", n)
-	}
 	if c := v.Clients[0]; c.In != 7 || c.User != "" {
 		t.Errorf("the client of a server that is not midge is %+v", c)
 	}

@@ -25,8 +25,7 @@ const (
 // View is the content of the page at one moment. All untrusted strings in it have been sanitized with
 // tracepage.SanitizeText.
 type View struct {
-	Time          int64        `json:"time"`     // Unix milliseconds
-	Findings      []Finding    `json:"findings"` // most urgent first
+	Time          int64        `json:"time"` // Unix milliseconds
 	Clients       []ClientView `json:"clients"`
 	SkippedTraces int          `json:"skippedTraces"` // traces that were left out because of a limit
 	Servers       []ServerView `json:"servers"`
@@ -40,9 +39,6 @@ type View struct {
 
 	// UnlistedStreams are missing from Streams; see findUnlistedStreams.
 	UnlistedStreams []Finding `json:"unlistedStreams,omitempty"`
-
-	numOfflineStreams int // each counts in NumStuck, in the place of its consumers
-	numProblems       int // including those that Streams leaves out
 }
 
 // ServerView is one server.
@@ -63,9 +59,6 @@ type ServerView struct {
 	Memory        int64     `json:"memory"`  // bytes
 	Silent        int       `json:"silent"`  // seconds since its last response, 0 if it is responding
 	Outside       bool      `json:"outside"` // a leafnode server that does not respond in this system account
-
-	numNewSlow     int64 // slow consumers since the previous poll
-	numSlowReaders int   // see server.countSlowReaders
 }
 
 // LinkView is the link between two servers, identified by their indexes in View.Servers. Several connections between
@@ -93,8 +86,7 @@ func (k *systemState) view(now time.Time) *View {
 		Time: now.UnixMilli(), Servers: []ServerView{}, Streams: streamsOf(all), Clients: clientsOf(all),
 		Drops: dropsOf(all), NumStuck: countStuck(all), Notes: []string{},
 	}
-	v.UnlistedStreams, v.numOfflineStreams = findUnlistedStreams(all, v.Streams)
-	v.numProblems = countProblems(all)
+	v.UnlistedStreams = findUnlistedStreams(all, v.Streams)
 	shown := all[:min(len(all), maxShownServers)]
 	for _, s := range shown {
 		v.Servers = append(v.Servers, s.view())
@@ -153,16 +145,11 @@ func (s *server) view() ServerView {
 	wasIn, wasOut := s.statsz.previous.clientTraffic()
 	v.In, v.Out = s.statsz.rate(wasIn.Msgs, in.Msgs), s.statsz.rate(wasOut.Msgs, out.Msgs)
 	v.Drops = s.dropz.rate(s.dropz.previous.total(), s.dropz.latest.total())
-	if !s.statsz.previousAt.IsZero() {
-		v.numNewSlow = max(0, stats.Slow-s.statsz.previous.Slow)
-		s.statsz.previous.Slow = stats.Slow // avoids counting these slow consumers again if the next response is late
-	}
 	for _, c := range s.connz.latest.Conns {
 		if c.Pending > toleratedPendingBytes {
 			v.Behind++
 		}
 	}
-	v.numSlowReaders = s.countSlowReaders()
 	return v
 }
 

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -19,8 +20,11 @@ type ConsumerList struct {
 	Errors    []StreamError         `json:"errors,omitempty"`
 	Stale     bool                  `json:"stale,omitempty"` // streams may be missing, because there is no meta leader
 	api.Disclosure
+	flows.Verdict // of the whole account, if all its streams were asked about
 
-	PermitError error `json:"-"` // why Redacted is set, if that is known
+	// HasAllFindings is set if the Verdict lacks no server and no client.
+	HasAllFindings bool  `json:"-"`
+	PermitError    error `json:"-"` // why Redacted is set, if that is known
 }
 
 // StreamNotes has the notes about a stream itself.
@@ -35,8 +39,12 @@ type StreamError struct {
 	Error  string `json:"error"`
 }
 
-// IsHealthy reports whether nothing in the list needs attention.
+// IsHealthy reports whether nothing in the list needs attention. The diagnoses decide that only in the place of
+// findings.
 func (l *ConsumerList) IsHealthy() bool {
+	if l.HasAllFindings || len(l.Findings) > 0 {
+		return len(l.Findings) == 0
+	}
 	return !slices.ContainsFunc(l.Consumers, func(c api.ConsumerSummary) bool { return diagnosis.Fails(&c.Diagnosis) }) &&
 		!slices.ContainsFunc(l.Sources, func(s api.SourceSummary) bool { return !s.IsWell() }) &&
 		!slices.ContainsFunc(l.Streams, func(s StreamNotes) bool { return api.HasProblem(s.Notes) })

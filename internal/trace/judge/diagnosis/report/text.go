@@ -12,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/distinct"
 	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/flows/summary"
 	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -142,6 +143,9 @@ func (l *ConsumerList) Format() string {
 		t.add(wording.Text(s.Stream), &api.Diagnosis{Notes: s.Notes}, true)
 	}
 	var b strings.Builder
+	if findings := summary.FormatVerdict(&l.Verdict, false); findings != "" {
+		b.WriteString(findings + "\n")
+	}
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprint(w, t.unhealthy.String(), t.healthy.String())
 	_ = w.Flush() // a strings.Builder does not fail

@@ -81,7 +81,7 @@ export const flows = {
       heading([name(f.client), ` ${f.does} `, name(f.object)], ["Flow in account ", name(f.account), ...f.consumer ? [" · ", html("a", { href: served(f.consumer) }, "The consumer and its backlog")] : []],
         filters(...periodFields(query))),
       gapPanel(f),
-      f.findings.length > 0 && html("section", { class: "panel" }, f.findings.map(finding => verdict(finding.critical ? "bad" : "warning", finding.detail))),
+      f.findings.length > 0 && html("section", { class: "panel" }, f.findings.map(finding => verdict(finding.critical ? "bad" : "warning", finding.title + " " + finding.detail))),
       charts(f.timeline, ""),
       panel("Instances", "The connections that share this work", table("instances", f.instances, "No message in this time.", [
         { title: "Name", kind: "full", cell: i => [name(i.cid ? i.name : "all other connections"), " ", i.standsOut && badge("bad", "stands out")] },

@@ -13,14 +13,14 @@ import { badge, choice, empty, filters, heading, name, panel, search, sentence, 
 const entry = (f, tone, label) => html("li", {}, html("a", { href: served(f.address) },
   html("i", { class: "dot " + tone, role: "img", "aria-label": label }), html("span", {}, sentence(f.title), small(sentence(f.detail)))));
 
-/** @param {Finding[]} findings @param {FlowMap | undefined} map */
-function attention(findings, map) {
-  const all = [...findings.filter(f => f.critical), ...map?.findings ?? [], ...findings.filter(f => !f.critical)], changes = map?.changes ?? [];
-  const summary = all.length > 0 ? badge(all.some(f => f.critical) ? "bad" : "warning", String(all.length)) :
-    map && (map.seesAll ? ["No service fails, no consumer falls behind, and no loss is on record", badge("good", "nothing")] :
-      ["Nothing among the clients that are seen", badge("plain", "incomplete")]);
-  return panel("Needs attention", summary, all.length + changes.length > 0 && html("ol", { id: "findings" },
-    all.map(f => f.critical ? entry(f, "bad", "critical") : entry(f, "warning", "warning")), changes.map(f => entry(f, "plain", "change"))));
+/** @param {FlowMap} map */
+function attention(map) {
+  const raised = map.findings.filter(f => !f.apart), all = [...map.findings, ...map.changes];
+  const summary = raised.length > 0 ? badge(raised.some(f => f.critical) ? "bad" : "warning", String(raised.length)) :
+    map.seesAll ? ["Nothing fails, is refused or differs from its past", badge("good", "nothing")] :
+      ["Nothing among the clients that are seen", badge("plain", "incomplete")];
+  return panel("Needs attention", summary, all.length > 0 && html("ol", { id: "findings" },
+    all.map(f => f.apart ? entry(f, "plain", "note") : f.critical ? entry(f, "bad", "critical") : entry(f, "warning", "warning"))));
 }
 
 /**
@@ -51,13 +51,13 @@ export const overview = {
     url: "map?" + new URLSearchParams([...query].filter(([key]) => key !== "sort")), maxAgeMillis: refreshMillis, keepsAnswer: true,
     hint: ({ data, isStale }) => data && !isStale ? "&kept=" + /** @type {FlowMap} */ (data).drawn : "",
   }),
-  render({ system, query, answer }) {
+  render({ query, answer }) {
     const map = /** @type {FlowMap | undefined} */ (answer.data);
     return [
       heading("Map", "Who talks to whom, and how well.",
         filters(search("q", "Client, subject or stream"), choice("account", { "": "All accounts" }, map?.accounts ?? []), ...periodFields(query))),
       map && gapPanel(map),
-      attention(query.get("until") ? [] : system.findings, map), // the poll knows only the present
+      map && attention(map),
       ...map ? flowPanels(map, Boolean(query.get("q") || query.get("account"))) : [unanswered(answer)],
     ];
   },

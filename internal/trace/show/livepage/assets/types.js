@@ -19,10 +19,10 @@ export {};
  * @typedef {{id: number, time: string, account: string, subject: string, server: string, text: string, lost: boolean,
  *   errors: string[], servers: string[], source: string, client: string, duration: number,
  *   status: "done" | "open" | "failed" | "unknown", revision: number, parts?: {text: string, name?: boolean}[]}} Trace
- * @typedef {{critical: boolean, title: string, detail: string, address: string}} Finding
+ * @typedef {{critical: boolean, apart?: boolean, title: string, detail: string, address: string}} Finding
  * @typedef {{X: number, Y: number, Width: number, Height: number}} Rect
  * @typedef {{width: number, height: number, boxes: Rect[], frames: (Rect & {Group: string})[], lines: {link: number, path: string}[]}} Drawing
- * @typedef {{time: number, findings: Finding[], servers: Server[], links: Link[], streams: Stream[], clients: Client[], drops: Drop[],
+ * @typedef {{time: number, servers: Server[], links: Link[], streams: Stream[], clients: Client[], drops: Drop[],
  *   unlistedStreams?: Finding[],
  *   traces: Trace[], skippedTraces: number, stuck: number, notes: string[], drawings: Drawing[]}} System
  */

@@ -1,0 +1,182 @@
+package flows
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+// FactKind says what a Fact is about.
+type FactKind string
+
+// The kinds of facts. They are sent to other servers.
+const (
+	FactGivenUp         FactKind = "given_up"
+	FactRemoved         FactKind = "removed" // Detail is the limit
+	FactReusedID        FactKind = "reused_id"
+	FactRefusedMessage  FactKind = "refused_message" // by a limit of Stream
+	FactRefusedRequest  FactKind = "refused_request" // for a stream or consumer, by a limit; Detail is the error
+	FactRefusedClient   FactKind = "refused_client"  // by a limit on connections
+	FactDeniedPublish   FactKind = "denied_publish"  // Detail is DetailResponse, or empty
+	FactDeniedSubscribe FactKind = "denied_subscribe"
+	FactMaxSubscribe    FactKind = "max_subscriptions"
+	FactMaxPayload      FactKind = "max_payload"
+	FactLinkLimit       FactKind = "link_limit"
+	FactSlowConsumer    FactKind = "slow_consumer"
+	FactFailedLogin     FactKind = "failed_login"
+	FactTakeover        FactKind = "takeover"
+	FactMissingConsumer FactKind = "missing_consumer"
+	FactMissingServer   FactKind = "missing_server"
+	FactNoLeader        FactKind = "no_leader" // Detail is DetailMissingServers, or empty
+	FactCopy            FactKind = "copy"      // a mirror or source of Stream does not store
+	FactBacklog         FactKind = "backlog"
+)
+
+// The fixed values of FactKey.Detail.
+const (
+	DetailResponse       = "response"
+	DetailMissingServers = "missing servers"
+)
+
+const (
+	// FactAge is how long a server remembers a fact, and so how long lost work stays a finding.
+	FactAge = time.Hour
+
+	maxFacts       = 2000 // of a server or a report
+	maxFactsOfKind = 32   // in one account of a server
+)
+
+// FactKey names a Fact. A field that does not apply is empty, and so is Account if a server has no account to blame.
+type FactKey struct {
+	Kind     FactKind `json:"kind"`
+	Account  string   `json:"account,omitempty"`
+	Client   string   `json:"client,omitempty"` // the name of a connection, not folded
+	User     string   `json:"user,omitempty"`
+	Subject  string   `json:"subject,omitempty"` // folded
+	Stream   string   `json:"stream,omitempty"`
+	Consumer string   `json:"consumer,omitempty"`
+	Detail   string   `json:"detail,omitempty"`
+}
+
+// Fact is something that a server has refused or ended, or a state that it knows of. Flows have the symptoms, and facts
+// the causes.
+type Fact struct {
+	FactKey
+	Server string `json:"server,omitempty"`
+	Domain string `json:"domain,omitempty"` // the JetStream domain of Stream
+
+	// It has happened Count times from First to Last. First is zero if it is not known when a state began.
+	Count uint64    `json:"count,omitempty"`
+	First time.Time `json:"first,omitzero"`
+	Last  time.Time `json:"last,omitzero"`
+
+	// Text and Remedy may have subjects and clients, so not everybody gets them.
+	Text    string   `json:"text,omitempty"`
+	Remedy  string   `json:"remedy,omitempty"`
+	Backlog *Backlog `json:"backlog,omitempty"`
+}
+
+// Backlog is the state of a consumer that has work to do, or that its leader knows to be stuck.
+type Backlog struct {
+	Cause string `json:"cause"` // an api.Cause
+	// IsCertain is set if the cause is more than a silence that may be usual.
+	IsCertain bool `json:"certain,omitempty"`
+
+	Messages uint64        `json:"messages"`
+	Waited   time.Duration `json:"waited"`            // by the oldest that no worker has
+	Silence  time.Duration `json:"silence"`           // since a worker last answered
+	Allowed  time.Duration `json:"allowed,omitempty"` // the silence that the configuration allows for
+}
+
+// IsLoss reports whether a stream had accepted work that is now lost.
+func (k FactKind) IsLoss() bool { return k == FactGivenUp || k == FactRemoved || k == FactReusedID }
+
+// FactTable counts the recent facts of one server. It is safe for concurrent use, and its lock is a leaf. The zero
+// value is empty.
+type FactTable struct {
+	mu       sync.Mutex
+	numFacts int
+	byKind   map[FactKey]map[FactKey]*Fact // the outer key has only the kind and the account
+}
+
+// Add counts x.Count occurrences at this moment. A text in x replaces that of the earlier ones.
+func (t *FactTable) Add(x Fact) {
+	now := time.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f := t.ensureLocked(x.FactKey, now)
+	if f == nil {
+		return
+	}
+	if pause := now.Sub(f.Last); pause > FactAge || (pause > time.Minute && !x.Kind.IsLoss()) {
+		f.Count, f.First = 0, now
+	}
+	f.Count += x.Count
+	f.Last = now
+	if x.Text != "" {
+		f.Text, f.Remedy = x.Text, x.Remedy
+	}
+}
+
+// ensureLocked returns nil if there is no room. A new fact replaces only one of its kind and account, so that a flood
+// hides no other trouble.
+func (t *FactTable) ensureLocked(key FactKey, now time.Time) *Fact {
+	kind := FactKey{Kind: key.Kind, Account: key.Account}
+	if f := t.byKind[kind][key]; f != nil {
+		return f
+	}
+	if t.numFacts >= maxFacts && len(t.byKind[kind]) == 0 {
+		t.removeLocked(func(f *Fact) bool { return now.Sub(f.Last) > time.Minute && !f.Kind.IsLoss() })
+	}
+	if own := t.byKind[kind]; len(own) >= maxFactsOfKind || (len(own) > 0 && t.numFacts >= maxFacts) {
+		delete(own, slices.MinFunc(slices.Collect(maps.Values(own)), func(a, b *Fact) int { return a.worth(now) - b.worth(now) }).FactKey)
+		t.numFacts--
+	}
+	if t.numFacts >= maxFacts {
+		return nil
+	}
+	if t.byKind == nil {
+		t.byKind = make(map[FactKey]map[FactKey]*Fact)
+	}
+	if t.byKind[kind] == nil {
+		t.byKind[kind] = make(map[FactKey]*Fact)
+	}
+	f := &Fact{FactKey: key}
+	t.byKind[kind][key] = f
+	t.numFacts++
+	return f
+}
+
+// worth is highest for what is recent and has been repeated.
+func (f *Fact) worth(now time.Time) int {
+	return int(min(f.Count, 60)) - int(now.Sub(f.Last).Seconds())
+}
+
+func (t *FactTable) removeLocked(isOld func(*Fact) bool) {
+	t.numFacts = 0
+	maps.DeleteFunc(t.byKind, func(_ FactKey, own map[FactKey]*Fact) bool {
+		maps.DeleteFunc(own, func(_ FactKey, f *Fact) bool { return isOld(f) })
+		t.numFacts += len(own)
+		return len(own) == 0
+	})
+}
+
+// List returns the facts. It first forgets the old ones, and those that have ended before their account's history.
+func (t *FactTable) List(beginOf func(account string) time.Time) (list []Fact) {
+	t.mu.Lock()
+	for _, own := range t.byKind {
+		for _, f := range own {
+			list = append(list, *f)
+		}
+	}
+	t.mu.Unlock()
+	forgotten := make(map[FactKey]bool)
+	for _, f := range list {
+		forgotten[f.FactKey] = time.Since(f.Last) > FactAge || f.Last.Before(beginOf(f.Account))
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.removeLocked(func(f *Fact) bool { return forgotten[f.FactKey] })
+	return slices.DeleteFunc(list, func(f Fact) bool { return forgotten[f.FactKey] })
+}
