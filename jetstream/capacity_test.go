@@ -84,6 +84,26 @@ func TestUsableBytesEndWhenMessagesAreRefused(t *testing.T) {
 	}
 }
 
+// The journal is freed between two scrapes, but will take its space again with the next burst.
+func TestUsableBytesLeaveRoomForTheJournal(t *testing.T) {
+	const size, used, journal = 256 << 20, 128 << 20, 64 << 20
+	free := int64(size - used - journal)
+	r := newDiskReserve(diskReserveOptions{
+		FS: vfs.NewMem(), Dir: "data", FreeBytes: func() int64 { return free }, UsedBytes: func() int64 { return used },
+	})
+	r.checkSpace()
+	free += journal
+	if got, want := r.usableBytes(free), int64(40<<20); got != want {
+		t.Errorf("after a burst, %d bytes are usable, want %d", got, want)
+	}
+	for range peakSeconds {
+		r.halveClaimedSpace()
+	}
+	if got, want := r.usableBytes(free), int64(96<<20); got != want {
+		t.Errorf("long after a burst, %d bytes are usable, want %d", got, want)
+	}
+}
+
 func TestStandaloneServerCanUseItsWholeDisk(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), func(o *Options) { o.FreeBytes = func(string) int64 { return 1 << 30 } })
 	if got := b.engine.Jsz(api.JszOptions{}).AvailableBytes; got[api.FileStorage] != 1<<30 {

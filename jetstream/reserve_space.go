@@ -21,6 +21,8 @@ const (
 	// counted in calls of diskReserve.maintain. The period is longer than a leader takes to resend refused Raft
 	// entries.
 	fullSecondsAfterRefusal = 4
+	// peakSeconds covers a cycle in which the journal grows and is compacted.
+	peakSeconds = 90
 )
 
 func headroom(free, used int64) int64 {
@@ -41,12 +43,17 @@ type diskSpace struct {
 	claimedBytes    int64      // bytes that claimSpace has set aside for writes that have not happened yet
 	lastAllocated   int64      // diskReserve.allocatedBytes at the time when claimSpace last reduced claimedBytes
 	fullSecondsLeft int        // seconds for which the disk still counts as full; see markFullFor
+	// leastRoom is the lowest recent sum of the free space and the bytes in streams, or 0 before the first check. It is
+	// forgotten when leastRoomAge reaches peakSeconds.
+	leastRoom    int64
+	leastRoomAge int
 }
 
 // isFull reports whether the server has to refuse new messages.
 func (r *diskReserve) isFull() bool { return r.space.full.Load() }
 
-// usableBytes returns how many of the disk's free bytes can be written before the server refuses messages.
+// usableBytes returns how many of the disk's free bytes streams can take before the server refuses messages. The first
+// refusal comes when the journal is at its largest, so what it has freed since then does not count.
 func (r *diskReserve) usableBytes(free int64) int64 {
 	switch {
 	case r.isFull():
@@ -54,7 +61,19 @@ func (r *diskReserve) usableBytes(free int64) int64 {
 	case r.opt.FreeBytes == nil:
 		return free
 	}
-	return max(free-max(headroom(free, r.opt.UsedBytes()), r.space.scratchBytes.Load()), 0)
+	used := r.opt.UsedBytes()
+	r.space.mu.Lock()
+	r.space.noteRoom(free + used)
+	free = r.space.leastRoom - used
+	r.space.mu.Unlock()
+	return max(free-max(headroom(free, used), r.space.scratchBytes.Load()), 0)
+}
+
+// noteRoom updates leastRoom. The caller holds s.mu.
+func (s *diskSpace) noteRoom(n int64) {
+	if s.leastRoom == 0 || n <= s.leastRoom || s.leastRoomAge >= peakSeconds {
+		s.leastRoom, s.leastRoomAge = n, 0
+	}
 }
 
 // admitBytes reports whether a stream's leader may accept more messages. The size argument is the total bytes of the
@@ -117,11 +136,12 @@ func (r *diskReserve) markFullFor(updates int) {
 
 // halveClaimedSpace halves the disk space that claimSpace has set aside for future writes. Some of those writes never
 // happen, for example if the Raft log rejects an entry, so the space must not stay set aside forever. halveClaimedSpace
-// also counts down the period set by markFullFor.
+// also counts the seconds of markFullFor and of leastRoom.
 func (r *diskReserve) halveClaimedSpace() {
 	r.space.mu.Lock()
 	r.space.claimedBytes /= 2
 	r.space.fullSecondsLeft = max(r.space.fullSecondsLeft-1, 0)
+	r.space.leastRoomAge++
 	r.space.mu.Unlock()
 	r.checkSpace()
 }
@@ -145,7 +165,9 @@ func (r *diskReserve) checkSpace() {
 		free, full = 0, true
 	} else if r.opt.FreeBytes != nil {
 		free = r.opt.FreeBytes()
-		full = full || free < headroom(free, r.opt.UsedBytes())
+		used := r.opt.UsedBytes()
+		full = full || free < headroom(free, used)
+		s.noteRoom(free + used)
 	}
 	s.spareBytes.Store(free + max(r.fileBytes.Load()-r.opt.Size/2, 0))
 	s.nextCheck.Store(r.writtenBytes.Load() + checkIntervalBytes)
