@@ -12,6 +12,8 @@ const (
 	MaxChange = 24 * time.Hour
 	// calmSteps is the number of steps with messages, but with nothing unusual, that end a change.
 	calmSteps = int(MinPast / Step)
+	// minTimedSteps is the number of steps that it takes to know a usual time. The first batch of a job is not typical.
+	minTimedSteps = 5
 )
 
 // Past is what a flow usually does. It lacks the steps in which the flow was in trouble, so that a trouble does not
@@ -44,13 +46,13 @@ func (p *Past) UsualWait() time.Duration { return p.Usual.Waited.Quantile(0.5) }
 // IsSlow reports whether c takes much longer than usual.
 func (p *Past) IsSlow(c *Counts) bool {
 	usual := p.UsualTime()
-	return usual > 0 && c.Took.Quantile(0.5) >= max(SlowFactor*usual, usual+minSlowdown)
+	return p.Usual.Took.Count() >= minTimedSteps && c.Took.Quantile(0.5) >= max(SlowFactor*usual, usual+minSlowdown)
 }
 
 // IsDelayed reports whether the messages of c have waited much longer than usual.
 func (p *Past) IsDelayed(c *Counts) bool {
 	usual := p.UsualWait()
-	return usual > 0 && c.Waited.Quantile(0.5) >= max(SlowFactor*usual, usual+minDelay)
+	return p.Usual.Waited.Count() >= minTimedSteps && c.Waited.Quantile(0.5) >= max(SlowFactor*usual, usual+minDelay)
 }
 
 // Merge adds the past of the same work on another server, or under another name. One that has begun later is not usual:

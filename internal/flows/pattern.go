@@ -15,7 +15,7 @@ const MaxWords = 8
 // subscribes to it, so that the servers of the publishers learn the filter.
 const FilterPrefix = "$JS.FILTER."
 
-// Pattern says what has declared the subject of a flow.
+// Pattern is the stream subject, filter, subscription, import or mapping from which a flow has its subject.
 type Pattern struct {
 	// Declared is the most specific pattern that has taken the messages and may be kept, with ids folded. It is empty
 	// if there is none; see IsKept.

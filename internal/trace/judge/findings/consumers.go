@@ -62,7 +62,7 @@ func (g *group) hasStoppedWith(b *flows.Backlog) bool {
 	if g.past.Length >= max(rest, minSteadyWork) { // its messages wait because of a backlog, and not for the next run of a job
 		rest = min(rest, g.past.Pause)
 	}
-	limit := max(minSilence, flows.SlowFactor*(rest+g.past.UsualTime()), b.Allowed)
+	limit := max(minSilence, flows.SlowFactor*max(rest, g.past.UsualTime()), b.Allowed)
 	hasWaited := b.Waited >= limit || flows.TimedOut(&g.total).Exceeds(flows.TimedOut(&g.past.Usual))
 	return hasWaited && b.Silence >= limit && b.Silence < flows.MaxChange+limit
 }
