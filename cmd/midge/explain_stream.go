@@ -19,6 +19,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/flows/summary"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
 	"github.com/midge-nats/midge/internal/trace/judge/diagnosis/report"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -95,6 +96,9 @@ func (p *program) explainConsumers(f *explainFlags) error {
 		if err != nil {
 			return q.addRemedy(ctx, client, f.connect.repeatFlags(), err)
 		}
+		if diagnosis.MayHideFinding(&x.ConsumerSummary) {
+			diagnosis.AddFinding(&x.ConsumerSummary, q.askFindings(ctx, client).Findings)
+		}
 		err = p.printAnswer(f.json, x, func() string { return report.FormatConsumer(x, f.connect.repeatFlags(), client.PermitError(q.stream)) })
 		return cmp.Or(err, judgeConsumers(&report.ConsumerList{Consumers: []api.ConsumerSummary{x.ConsumerSummary}}))
 	}
@@ -136,27 +140,41 @@ func (p *program) printAnswer(asJSON bool, answer any, format func() string) (er
 }
 
 // listConsumers explains the consumers and sources of the selected streams.
-func (f *consumerFlags) listConsumers(ctx context.Context, client *jsclient.Client) (*report.ConsumerList, error) {
-	if !f.allStreams {
-		return client.ExplainStreams(ctx, []string{f.stream})
+func (f *consumerFlags) listConsumers(ctx context.Context, client *jsclient.Client) (list *report.ConsumerList, err error) {
+	names, isStale := []string{f.stream}, false
+	if f.allStreams {
+		if names, isStale, err = client.ListStreamNames(ctx); err != nil {
+			return nil, err
+		}
 	}
-	names, isStale, err := client.ListStreamNames(ctx)
-	if err != nil {
-		return nil, err
-	}
-	list, err := client.ExplainStreams(ctx, names)
-	if err != nil {
+	if list, err = client.ExplainStreams(ctx, names); err != nil {
 		return nil, err
 	}
 	list.Stale = isStale
-	if f.jetStream.domain != "" || f.jetStream.apiPrefix != "" { // the findings would be those of other streams
+	if !f.allStreams && !slices.ContainsFunc(list.Consumers, func(c api.ConsumerSummary) bool { return diagnosis.MayHideFinding(&c) }) {
 		return list, nil
 	}
-	// A nats-server has no findings, and a user need not be allowed to ask for them.
-	if r, err := client.Flows(ctx, flows.Query{Findings: true}); err == nil {
+	r := f.askFindings(ctx, client)
+	for i := range list.Consumers {
+		diagnosis.AddFinding(&list.Consumers[i], r.Findings)
+	}
+	if f.allStreams {
 		list.Verdict, list.HasAllFindings = r.Verdict, r.Findings != nil && summary.SeesAll(r)
 	}
 	return list, nil
+}
+
+// askFindings returns a report with the open findings, or an empty one. A nats-server has none, and a user need not be
+// allowed to ask for them.
+func (f *consumerFlags) askFindings(ctx context.Context, client *jsclient.Client) *flows.Report {
+	if f.jetStream.domain != "" || f.jetStream.apiPrefix != "" { // they would be those of other streams
+		return &flows.Report{}
+	}
+	r, err := client.Flows(ctx, flows.Query{Findings: true})
+	if err != nil {
+		return &flows.Report{}
+	}
+	return r
 }
 
 // addRemedy adds what the user can do about a failed request. connection has the flags for a suggested command.

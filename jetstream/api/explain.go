@@ -80,6 +80,7 @@ const (
 	NoteInProgress NoteKind = "in_progress"
 	NoteStranded   NoteKind = "stranded"
 	NoteShared     NoteKind = "shared"
+	NoteFinding    NoteKind = "finding" // added by the tools
 
 	NoteRefused    NoteKind = "refused"
 	NoteDuplicates NoteKind = "duplicates"

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/internal/testkit/testutil"
+	"github.com/midge-nats/midge/internal/trace/show/livepage"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -289,16 +290,37 @@ func TestConsumersAreStuckOnlyWithoutProgress(t *testing.T) {
 
 		isBroken.Store(true)
 		time.Sleep(15 * time.Minute)
-		findings := fmt.Sprint(page.listFindings())
 		for _, a := range applications {
-			if !strings.Contains(findings, "JOBS > "+a.name) {
-				t.Errorf("%s is not among the findings %s", a.name, findings)
-			}
 			var x api.ConsumerExplanation
 			clients.explain("JOBS."+a.name, &x)
 			if x.Cause != a.cause || !strings.Contains(x.Text, a.phrase) {
 				t.Errorf("want %s with %q, got %+v", a.cause, a.phrase, x.ConsumerSummary)
 			}
+		}
+		time.Sleep(25 * time.Minute) // by now, three of the longest jobs would have been done
+		findings := fmt.Sprint(page.listFindings())
+		for _, a := range applications {
+			if !strings.Contains(findings, "JOBS > "+a.name) {
+				t.Errorf("%s is not among the findings %s", a.name, findings)
+			}
+		}
+	})
+}
+
+// The leader alone would call this consumer healthy for five minutes. [I-57]
+func TestViewOfAConsumerAgreesWithItsFinding(t *testing.T) {
+	onOneAndThree(t, func(t *testing.T, leader, clients *node) {
+		s := newScene(leader, clients, object{}, withDefaultAge(object{}))
+		s.jobsPerSecond = 2
+		s.run(2 * time.Minute)
+		s.request = ""
+		s.run(time.Minute)
+		page := clients.newLivePage()
+		page.open()
+		var d livepage.ConsumerDetail
+		page.get("/ui/consumer", "of=APP/S/c", &d)
+		if !strings.HasPrefix(d.Verdict, "S > c needs attention") || len(d.Notes) != 1 || !strings.HasPrefix(d.Notes[0].Text, "S > c has stopped") {
+			t.Errorf("the view is %+v, and the findings are %+v", d, page.listFindings())
 		}
 	})
 }

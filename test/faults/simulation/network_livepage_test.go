@@ -47,14 +47,22 @@ func (p livePage) open() (v livepage.View) {
 	return v
 }
 
+func (p livePage) get(path, query string, into any) {
+	p.t.Helper()
+	w := httptest.NewRecorder()
+	p.handlers[path].ServeHTTP(w, httptest.NewRequestWithContext(p.t.Context(), http.MethodGet, "http://localhost"+path+"?"+query, nil))
+	if err := json.Unmarshal(w.Body.Bytes(), into); err != nil || w.Code != http.StatusOK {
+		p.t.Fatalf("%v in %s", err, w.Body)
+	}
+}
+
 // listFindings returns the findings that the page raises.
 func (p livePage) listFindings() []livepage.Finding {
 	p.t.Helper()
-	w := httptest.NewRecorder()
-	p.handlers["/ui/map"].ServeHTTP(w, httptest.NewRequestWithContext(p.t.Context(), http.MethodGet, "http://localhost/ui/map", nil))
 	var m livepage.MapView
-	if err := json.Unmarshal(w.Body.Bytes(), &m); err != nil || m.Findings == nil {
-		p.t.Fatalf("%v in %s", err, w.Body)
+	p.get("/ui/map", "", &m)
+	if m.Findings == nil {
+		p.t.Fatalf("no findings in %+v", m)
 	}
 	return slices.DeleteFunc(m.Findings, func(f livepage.Finding) bool { return f.IsApart })
 }

@@ -13,6 +13,8 @@ func Verdict(s *api.ConsumerSummary) string {
 		return rules[i].verdict
 	case s.Cause != api.CauseHealthy:
 		return stuckVerdict
+	case slices.ContainsFunc(s.Notes, func(n api.Note) bool { return n.Kind == api.NoteFinding }):
+		return "needs attention"
 	case !s.IsWell(), slices.ContainsFunc(s.Notes, func(n api.Note) bool { return n.Kind == api.NoteTerminated || n.Kind == api.NotePaced }):
 		return "is not stuck"
 	case len(s.Unknown) > 0:

@@ -106,7 +106,11 @@ func (h *viewBroadcaster) explainConsumer(ctx context.Context, now *snapshot, n 
 		d.Server, d.Verdict = "", "Several JetStream systems have a consumer of this name. Open it from its stream."
 		return d, nil
 	case len(explanations) > 0:
-		d.setExplanation(explanations[len(explanations)-1]) // that of d.Server
+		x := explanations[len(explanations)-1] // that of d.Server
+		if diagnosis.MayHideFinding(&x.ConsumerSummary) {
+			diagnosis.AddFinding(&x.ConsumerSummary, h.listOpenFindings(n.account))
+		}
+		d.setExplanation(x)
 	default:
 		d.setPolled(stream, responded)
 	}

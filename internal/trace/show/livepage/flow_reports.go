@@ -75,16 +75,32 @@ func (h *viewBroadcaster) reportsOn(query url.Values) (*flowReports, error) {
 	if err != nil || !p.until.IsZero() {
 		return cache.latest, err
 	}
+	r := *cache.latest
+	r.verdict, err = h.openVerdictLocked(cache)
+	return &r, err
+}
+
+func (h *viewBroadcaster) openVerdictLocked(cache *flowCache) (flows.Verdict, error) {
 	if time.Since(cache.openAt) >= minReportAge {
 		open, err := h.system.Flows(flows.Query{Findings: true})
 		if err != nil {
-			return nil, err
+			return flows.Verdict{}, err
 		}
 		cache.open, cache.openAt = open.Verdict, time.Now()
 	}
-	r := *cache.latest
-	r.verdict = cache.open
-	return &r, nil
+	return cache.open, nil
+}
+
+// listOpenFindings returns the findings of an account, or none if the servers do not tell.
+func (h *viewBroadcaster) listOpenFindings(account string) []flows.Finding {
+	if h.system.Flows == nil {
+		return nil
+	}
+	cache := &cmp.Or(h.collected.Load(), &collectedData{}).flows
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	v, _ := h.openVerdictLocked(cache)
+	return slices.DeleteFunc(slices.Clone(v.Findings), func(f flows.Finding) bool { return f.Account != account })
 }
 
 func (h *viewBroadcaster) askForReports(p period) (*flowReports, error) {
