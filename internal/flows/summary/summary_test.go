@@ -31,10 +31,6 @@ func flow(key flows.Key, counts ...flows.Counts) flows.Flow {
 	return f
 }
 
-func service(client string, counts ...flows.Counts) flows.Flow {
-	return flow(flows.Key{Role: flows.Receive, Client: client, Subject: "price.*", Queue: "q"}, counts...)
-}
-
 func sender(client string, counts ...flows.Counts) flows.Flow {
 	return flow(flows.Key{Role: flows.Send, Client: client, Subject: "price.*"}, counts...)
 }

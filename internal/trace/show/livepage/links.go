@@ -143,11 +143,6 @@ func addLinks[T interface{ ends() linkEnds }](l *linkBuilder, from int, kind str
 	}
 }
 
-// linkKey returns the key that identifies a link in the page's URLs.
-func (v *View) linkKey(l LinkView) string {
-	return l.Kind + "/" + v.Servers[l.From].Name + "/" + v.Servers[l.To].Name
-}
-
 // compare orders links by the indexes of their servers, and then by kind.
 func (l *LinkView) compare(o *LinkView) int {
 	return cmp.Or(cmp.Compare(l.From, o.From), cmp.Compare(l.To, o.To), cmp.Compare(l.Kind, o.Kind))
