@@ -108,7 +108,7 @@ func (h *viewBroadcaster) lookUpMap(_ context.Context, query url.Values) (*MapVi
 			row := o.RowOf(&flows.Flow{Key: c.Key}, r.period.last)
 			detail := fmt.Sprintf("%s: %s in the %s before.", row.Account, flowmap.DescribeChange(c), wording.Duration(r.period.last))
 			v.Changes = append(v.Changes, Finding{
-				IsApart: true, Title: "Changed: " + row.Client + " " + row.Does + " " + row.Object, Detail: detail, Address: row.Address[len("#/"):],
+				IsApart: true, Title: row.Client + " " + row.Does + " " + row.Object, Detail: detail, Address: row.Address[len("#/"):],
 			})
 		}
 	}

@@ -36,7 +36,7 @@ func TestChangeLeadsToItsFlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &viewBroadcaster{system: System{Flows: slowedService}}
 		m, err := h.lookUpMap(t.Context(), url.Values{"last": {"2m"}})
-		if err != nil || len(m.Findings) != 0 || len(m.Changes) != 2 || m.Changes[0].Title != "Changed: a&b receives work (queue q)" {
+		if err != nil || len(m.Findings) != 0 || len(m.Changes) != 2 || m.Changes[0].Title != "a&b receives work (queue q)" {
 			t.Fatalf("the map is %+v, %v", m, err)
 		}
 		query, _ := url.ParseQuery(strings.TrimPrefix(m.Changes[0].Address, "flows?"))

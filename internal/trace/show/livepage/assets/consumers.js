@@ -58,10 +58,11 @@ export const consumers = {
   render(context) {
     const c = /** @type {ConsumerDetail | undefined} */ (context.answer.data);
     if (!c) return unanswered(context.answer);
+    const hasProblem = c.cause === "healthy" && c.notes?.some(n => n.problem);
     return [
-      heading([name(c.name), " ", causeBadge(c.cause)],
+      heading([name(c.name), " ", hasProblem ? badge("warning", "problem") : causeBadge(c.cause)],
         ["Consumer of stream ", c.streamKey ? linkTo("streams/" + c.streamKey, c.stream) : name(c.stream), " in account ", name(c.account)], mapButton(c.name)),
-      html("section", { id: "diagnosis", class: "panel" }, verdict(c.cause === "healthy" && c.notes?.some(n => n.problem) ? "warning" : toneOf(c.cause), c.verdict), entries({
+      html("section", { id: "diagnosis", class: "panel" }, verdict(hasProblem ? "warning" : toneOf(c.cause), c.verdict), entries({
         Remedy: c.remedy, Also: c.also.length > 0 && html("div", { class: "badges" }, c.also.map(causeBadge)),
         Unknown: c.unchecked, "In a terminal": command(c.command),
       })),

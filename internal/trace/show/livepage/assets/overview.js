@@ -15,12 +15,12 @@ const entry = (f, tone, label) => html("li", {}, html("a", { href: served(f.addr
 
 /** @param {FlowMap} map */
 function attention(map) {
-  const raised = map.findings.filter(f => !f.apart), all = [...map.findings, ...map.changes];
+  const raised = map.findings.filter(f => !f.apart);
   const summary = raised.length > 0 ? badge(raised.some(f => f.critical) ? "bad" : "warning", String(raised.length)) :
     map.seesAll ? ["Nothing fails, is refused or differs from its past", badge("good", "nothing")] :
       ["Nothing among the clients that are seen", badge("plain", "incomplete")];
-  return panel("Needs attention", summary, all.length > 0 && html("ol", { id: "findings" },
-    all.map(f => f.apart ? entry(f, "plain", "note") : f.critical ? entry(f, "bad", "critical") : entry(f, "warning", "warning"))));
+  return panel("Needs attention", summary, map.findings.length > 0 && html("ol", { id: "findings", class: "findings" },
+    map.findings.map(f => f.apart ? entry(f, "plain", "note") : f.critical ? entry(f, "bad", "critical") : entry(f, "warning", "warning"))));
 }
 
 /**
@@ -34,6 +34,7 @@ const flowPanels = (map, isFiltered) => [
   html("section", { id: "map", class: "panel" },
     map.notes.length > 0 && html("p", { class: "remarks" }, sentence(map.notes.join(" "))),
     drawing(map) ?? empty(isFiltered ? "No flow matches the filter." : "No message was counted in this time.")),
+  map.changes.length > 0 && panel("Greatest changes", "", html("ol", { class: "findings" }, map.changes.map(f => entry(f, "plain", "note")))),
   charts(map.timeline, "sent by all clients"),
   map.rows.length > 0 && html("div", { class: "capped" }, panel(plural(map.rows.length, "flow"), "", table("flows", map.rows, "", [
     { title: "Client", kind: "full", cell: f => html("a", { href: f.address, class: "marked " + f.tone }, name(f.client)) },
