@@ -72,6 +72,12 @@ func (e *ExpectedFinding) check() error {
 		return fmt.Errorf("the kind of an expected finding is one of %s, and not %q", strings.Join(kinds, ", "), e.Kind)
 	case e.Subject != "" && !subject.Valid(e.Subject):
 		return fmt.Errorf("the subject %q of an expected finding is not valid", e.Subject)
+	case strings.ContainsAny(e.Stream+e.Consumer, "*>"):
+		return errors.New("the stream and the consumer of an expected finding take no wildcards; leave them out to match any")
+	case e.Account == "" && e.Subject+e.Stream+e.Consumer != "":
+		return errors.New("an expected finding with a subject, stream or consumer needs an account")
+	case e.Account != "" && e.Kind == string(flows.KindLogin):
+		return errors.New("an expected finding of the kind login takes no account, because a refused client is in none")
 	}
 	return nil
 }

@@ -68,12 +68,15 @@ func TestExpectedFindings(t *testing.T) {
 		t.Errorf("got %+v, %v; want %+v", o.MsgTrace.Expected, err, want)
 	}
 	for entry, want := range map[string]string{
-		`{account: SHOP}`:                 "is one of given_up, removed,",
-		`{account: SHOP, kind: stuk}`:     `and not "stuk"`,
-		`{kind: unread, subject: "a..b"}`: `the subject "a..b"`,
-		`{kind: limit, straem: JOBS}`:     "straem",
-		`{kind: limit, stream: [JOBS]}`:   "stream",
-		`limit`:                           "expected entry",
+		`{account: SHOP}`:                         "is one of given_up, removed,",
+		`{account: SHOP, kind: stuk}`:             `and not "stuk"`,
+		`{kind: unread, subject: "a..b"}`:         `the subject "a..b"`,
+		`{kind: limit, straem: JOBS}`:             "straem",
+		`{kind: limit, stream: [JOBS]}`:           "stream",
+		`{kind: limit, stream: JOBS}`:             "needs an account",
+		`{account: A, kind: limit, stream: "J*"}`: "no wildcards",
+		`{account: A, kind: login}`:               "takes no account",
+		`limit`:                                   "expected entry",
 	} {
 		_, _, err := Parse(before+entry+"\n] }", "t.conf")
 		if err == nil || !strings.HasPrefix(err.Error(), "t.conf:4:") || !strings.Contains(err.Error(), want) {
