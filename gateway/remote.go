@@ -182,7 +182,7 @@ func (m *Manager) dialEachAddress(r *remoteCluster, replaces *Conn) bool {
 	noteDialError := func(err error) {
 		m.deps.Broker.Log().Debugf("Gateway %q: %v", r.name, err)
 		if !hasAnswer {
-			r.failure.Store(link.NewDialFailure(err))
+			r.failure.Store(link.NewDialFailure(err).Following(r.failure.Load()))
 		}
 	}
 	connect := func(host, at string) bool {
@@ -193,7 +193,7 @@ func (m *Manager) dialEachAddress(r *remoteCluster, replaces *Conn) bool {
 		}
 		r.lastAddress.Store(&at)
 		c := m.serveDialed(nc, r, host, replaces)
-		r.failure.Store(link.NewCloseFailure(c.conn, c.registered.Load()))
+		r.failure.Store(link.NewCloseFailure(c.conn, c.registered.Load()).Following(r.failure.Load()))
 		hasAnswer = true
 		return c.registered.Load()
 	}

@@ -72,8 +72,10 @@ func (acc *account) listFacts() (list []flows.Fact) {
 			}
 		}
 	}
-	// A backlog that may be usual must not push out a known trouble.
-	isCertain := func(x flows.Fact) bool { return x.Backlog == nil || x.Backlog.IsCertain }
+	// What may be usual must not push out a known trouble.
+	isCertain := func(x flows.Fact) bool {
+		return x.Kind != flows.FactDeletedConsumer && (x.Backlog == nil || x.Backlog.IsCertain)
+	}
 	slices.SortStableFunc(list, func(a, b flows.Fact) int { return trueFirst(isCertain(a), isCertain(b)) })
 	return list[:min(len(list), maxFactsOfAccount)]
 }
@@ -102,6 +104,14 @@ func (acc *account) listLeaderFacts(s *stream.Stream) (list []flows.Fact) {
 	for _, name := range s.OfflineConsumers() {
 		d := summarizeOffline(s.Name, name)
 		add(flows.FactBacklog, name, flows.Fact{Text: d.Text, Remedy: d.Remedy, Backlog: &flows.Backlog{Cause: string(d.Cause), IsCertain: true}})
+	}
+	for name, d := range s.ListDeletions() {
+		if time.Since(d.At) < flows.MaxChange && !acc.core.HasConsumer(s.Name, name) {
+			add(flows.FactDeletedConsumer, name, flows.Fact{First: d.At})
+			if d.By != nil {
+				list[len(list)-1].Client = d.By.Name
+			}
+		}
 	}
 	if s.NumVisibleConsumers() > 0 {
 		// The error can be ignored: the stream has another leader now, or is gone.

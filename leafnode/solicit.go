@@ -195,12 +195,12 @@ func (d *dialer) connect() (_ *Conn, err error) {
 	acc, err := d.manager.deps.Account(d.remote.Account)
 	if err != nil {
 		err = fmt.Errorf("local account %q: %w", d.remote.Account, err)
-		d.failure.Store(link.NewAccountFailure(err))
+		d.failure.Store(link.NewAccountFailure(err).Following(d.failure.Load()))
 		return nil, err
 	}
 	nc, err := d.dial(d.manager.Context(), u)
 	if err != nil {
-		d.failure.Store(link.NewDialFailure(err))
+		d.failure.Store(link.NewDialFailure(err).Following(d.failure.Load()))
 		return nil, err
 	}
 	c := d.manager.newConn(nc, d.remote)
@@ -209,7 +209,7 @@ func (d *dialer) connect() (_ *Conn, err error) {
 		if err != nil {
 			c.conn.SetCloseDetail(err.Error())
 		}
-		d.failure.Store(link.NewCloseFailure(c.conn, c.registered))
+		d.failure.Store(link.NewCloseFailure(c.conn, c.registered).Following(d.failure.Load()))
 	}()
 	c.dialer, c.account = d, acc
 	c.conn.SetLinkObserver(c.requests)

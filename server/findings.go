@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/trace/judge/findings"
@@ -88,24 +89,23 @@ func (s *Server) countFindings() (counts []monitor.FindingCount) {
 	return counts
 }
 
-// isFirstMidge reports whether no midge that this server reaches has an earlier name of its cluster, or of its own.
+// isFirstMidge reports whether no midge that responds to this server has an earlier name of its cluster, or of its own.
 func (s *Server) isFirstMidge() bool {
-	isEarlier := func(cluster, name string) bool {
-		return cmp.Or(cmp.Compare(cluster, s.ClusterName()), cmp.Compare(name, s.Name())) < 0
+	var earlier []*core.Conn
+	addIfEarlier := func(cluster string, c *core.Conn) {
+		if c.PeerIsMidge() && cmp.Or(cmp.Compare(cluster, s.ClusterName()), cmp.Compare(c.Name(), s.Name())) < 0 {
+			earlier = append(earlier, c)
+		}
 	}
 	if s.routes != nil {
 		for _, c := range s.routes.Peers() {
-			if c.Core().PeerIsMidge() && isEarlier(s.ClusterName(), c.Core().Name()) {
-				return false
-			}
+			addIfEarlier(s.ClusterName(), c.Core())
 		}
 	}
 	if s.gateways != nil {
 		for _, c := range s.gateways.Outbound() {
-			if c.Core().PeerIsMidge() && isEarlier(c.DialedCluster(), c.Core().Name()) {
-				return false
-			}
+			addIfEarlier(c.DialedCluster(), c.Core())
 		}
 	}
-	return true
+	return !s.dropFinder.AnyResponds(earlier)
 }

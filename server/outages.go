@@ -15,7 +15,7 @@ import (
 // listGaps returns what an ordinary user may know of the outages. what precedes the peer of each.
 func listGaps(what string, outages []link.Outage) (gaps []drops.Gap) {
 	for _, o := range outages {
-		gaps = append(gaps, drops.Gap{Server: what + o.Peer, IsDescribed: true, Why: o.Text, IsLinkDown: true, IsGone: o.IsGone()})
+		gaps = append(gaps, drops.Gap{Server: what + o.Peer, IsDescribed: true, Why: o.Text, IsLinkDown: true, IsGone: o.IsGone(), Since: o.Since})
 	}
 	return gaps
 }

@@ -48,6 +48,7 @@ func (s *Server) Serve(nc net.Conn) {
 func (s *Server) Refuse(nc net.Conn, e *protocol.Error) {
 	c := s.newConn(nc)
 	c.conn.ExcludeFromConnCount()
+	c.conn.SetCloseDetail(e.Text)
 	// An error in reading the PROXY header is ignored, because the connection is refused in any case.
 	_ = c.readProxyHeader(refusedHeaderTimeout)
 	if set := s.Settings(); set.TLS == nil || !set.HandshakeFirst || c.inProcess {

@@ -229,10 +229,10 @@ func (c *Conn) Closed() (protocol.CloseReason, bool) {
 	return protocol.CloseReason(r - 1), true
 }
 
-// SetCloseDetail records the error that ends a link, which says more than the close reason. The first text counts.
-// [I-24]
+// SetCloseDetail records the error that ends a connection, which says more than the close reason. The first text
+// counts. [I-24]
 func (c *Conn) SetCloseDetail(text string) {
-	if c.Kind().IsLink() && text != "" {
+	if text != "" {
 		c.closeDetail.CompareAndSwap(nil, new(text))
 	}
 }

@@ -4,6 +4,7 @@ package core
 
 import (
 	"bytes"
+	"strings"
 
 	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/internal/flows"
@@ -39,6 +40,7 @@ var closingFacts = map[protocol.CloseReason]flows.FactKind{
 	protocol.DuplicateClientID:             flows.FactTakeover,
 	protocol.AuthenticationFailure:         flows.FactFailedLogin,
 	protocol.AuthenticationExpired:         flows.FactFailedLogin,
+	protocol.TLSHandshakeFailure:           flows.FactFailedLogin,
 	protocol.CredentialsRevoked:            flows.FactFailedLogin,
 }
 
@@ -46,7 +48,17 @@ func (c *Conn) noteClosing(reason protocol.CloseReason) {
 	switch kind := closingFacts[reason]; {
 	case kind == "":
 	case reason == protocol.MaxConnectionsExceeded: // the limit is not that of an account
-		c.broker.flowCollector.Facts.Add(flows.Fact{FactKey: flows.FactKey{Kind: kind}, Count: 1})
+		key := flows.FactKey{Kind: kind}
+		if c.CloseDetail() == protocol.ErrThrottled.Text {
+			key.Detail = flows.DetailRateLimit
+		}
+		c.broker.flowCollector.Facts.Add(flows.Fact{FactKey: key, Count: 1})
+	case kind == flows.FactRefusedClient && !c.Kind().IsClient(): // see AdmitLeafnode
+	case reason == protocol.TLSHandshakeFailure:
+		// Scanners fail in other ways, and a link that is down is a finding of the server that dials.
+		if c.Kind().IsClient() && strings.Contains(c.CloseDetail(), "certificate") {
+			c.note(flows.FactKey{Kind: kind, Detail: flows.DetailCertificate})
+		}
 	case kind != flows.FactFailedLogin:
 		c.note(flows.FactKey{Kind: kind})
 	case c.Account() == nil: // a client whose credentials expire in time logs in again with new ones

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -73,6 +74,7 @@ func (c *Conn) AddInterest(acc *Account, subject, queue, origin, key []byte, wei
 // returns an error if the account has reached its limit of leafnodes. [leafnode.md 5]
 func (c *Conn) AdmitLeafnode(g *Grant) error {
 	if !g.Account.addLeafnode(c) {
+		g.Account.NoteFact(flows.Fact{FactKey: flows.FactKey{Kind: flows.FactRefusedClient, Detail: flows.DetailLeafnodes}, Count: 1})
 		return protocol.ErrMaxAccountConnections
 	}
 	c.setGrant(g)

@@ -219,6 +219,14 @@ func (c *Conn) CloseStale() {
 	c.Fail(protocol.ErrStale)
 }
 
+// LostAt returns when a connection that has just closed stopped working. A stale one did so long before.
+func (c *Conn) LostAt() time.Time {
+	if reason, _ := c.Closed(); reason == protocol.StaleConnection {
+		return c.LastRead().Time()
+	}
+	return time.Now()
+}
+
 // LastRead returns when data was last received from the peer.
 func (c *Conn) LastRead() mono.Time { return c.lastRead.Load() }
 

@@ -17,7 +17,7 @@ const (
 	FactReusedID        FactKind = "reused_id"
 	FactRefusedMessage  FactKind = "refused_message" // by a limit of Stream
 	FactRefusedRequest  FactKind = "refused_request" // for a stream or consumer, by a limit; Detail is the error
-	FactRefusedClient   FactKind = "refused_client"  // by a limit on connections
+	FactRefusedClient   FactKind = "refused_client"  // by a limit on connections; Detail may name it
 	FactDeniedPublish   FactKind = "denied_publish"  // Detail is DetailResponse, or empty
 	FactDeniedSubscribe FactKind = "denied_subscribe"
 	FactMaxSubscribe    FactKind = "max_subscriptions"
@@ -28,8 +28,10 @@ const (
 	FactTakeover        FactKind = "takeover"
 	FactMissingConsumer FactKind = "missing_consumer"
 	FactMissingServer   FactKind = "missing_server"
-	FactNoLeader        FactKind = "no_leader" // Detail is DetailMissingServers, or empty
-	FactCopy            FactKind = "copy"      // a mirror or source of Stream does not store
+	FactReturnedServer  FactKind = "returned_server"  // it was missing from First on, and is back
+	FactDeletedConsumer FactKind = "deleted_consumer" // by Client, at First
+	FactNoLeader        FactKind = "no_leader"        // Detail is DetailMissingServers, or empty
+	FactCopy            FactKind = "copy"             // a mirror or source of Stream does not store
 	FactBacklog         FactKind = "backlog"
 )
 
@@ -37,6 +39,9 @@ const (
 const (
 	DetailResponse       = "response"
 	DetailMissingServers = "missing servers"
+	DetailLeafnodes      = "max_leafnodes"
+	DetailRateLimit      = "connection_rate_limit"
+	DetailCertificate    = "certificate"
 )
 
 const (

@@ -90,7 +90,7 @@ const (
 
 	// SlowFactor is how many times longer than usual something takes that is slow.
 	SlowFactor  = 3
-	minSlowdown = 100 * time.Millisecond
+	minSlowTime = 100 * time.Millisecond
 	minDelay    = 5 * time.Second
 )
 

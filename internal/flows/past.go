@@ -43,15 +43,23 @@ func (p *Past) UsualTime() time.Duration { return p.Usual.Took.Quantile(0.9) }
 // UsualWait returns how long the older messages of a step wait in their stream.
 func (p *Past) UsualWait() time.Duration { return p.Usual.Waited.Quantile(0.5) }
 
+// UsualRest returns how long messages wait for a worker that runs now and then. Only the first step of each run shows
+// that. The pause alone may be for lack of work.
+func (p *Past) UsualRest() time.Duration { return min(p.Pause, p.Usual.Waited.Quantile(0.99)) }
+
 // IsSlow reports whether c takes much longer than usual.
 func (p *Past) IsSlow(c *Counts) bool {
-	usual := p.UsualTime()
-	return p.Usual.Took.Count() >= minTimedSteps && c.Took.Quantile(0.5) >= max(SlowFactor*usual, usual+minSlowdown)
+	return p.Usual.Took.Count() >= minTimedSteps && IsMuchSlower(c.Took.Quantile(0.5), p.UsualTime())
 }
 
-// IsDelayed reports whether the messages of c have waited much longer than usual.
+// IsMuchSlower compares the time of a response or an acknowledgement with the usual one.
+func IsMuchSlower(took, usual time.Duration) bool {
+	return took >= max(SlowFactor*usual, minSlowTime)
+}
+
+// IsDelayed reports whether the messages of c have waited much longer than usual, or than a usual pause explains.
 func (p *Past) IsDelayed(c *Counts) bool {
-	usual := p.UsualWait()
+	usual := max(p.UsualWait(), p.Pause)
 	return p.Usual.Waited.Count() >= minTimedSteps && c.Waited.Quantile(0.5) >= max(SlowFactor*usual, usual+minDelay)
 }
 

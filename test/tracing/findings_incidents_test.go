@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/testkit/harness"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 )
@@ -170,6 +171,19 @@ func TestIncidentsOfConsumers(t *testing.T) {
 			},
 			want: `A stuck: SALES > billing has stopped with \d+ messages to do: invoicer is connected, but has acknowledged nothing for .*`,
 		},
+		"delayed NAKs fill max_ack_pending": {
+			start: func(a *drillApp) {
+				a.shop(jetstream.StreamConfig{}, jetstream.ConsumerConfig{MaxAckPending: 10})
+				a.work("invoicer", func(m jetstream.Msg, _ *jetstream.MsgMetadata) {
+					if a.isTroubled.Load() {
+						m.NakWithDelay(flows.Step)
+					} else {
+						m.Ack()
+					}
+				})
+			},
+			want: `A stuck: SALES > billing has stopped with \d+ messages to do: invoicer refuses what it gets with NAK\.`,
+		},
 		"the worker has gone": {
 			start: func(a *drillApp) {
 				a.shop(jetstream.StreamConfig{}, jetstream.ConsumerConfig{AckWait: 5 * time.Second})
@@ -177,6 +191,19 @@ func TestIncidentsOfConsumers(t *testing.T) {
 			},
 			want:   `A stuck: SALES > billing has stopped with [\d,]+ messages to do: invoicer has left, .*`,
 			length: 10 * time.Minute,
+		},
+		"the consumer is deleted, and the library stops pulling": {
+			start: func(a *drillApp) {
+				js := a.shop(jetstream.StreamConfig{}, jetstream.ConsumerConfig{})
+				a.work("invoicer", acknowledge)
+				a.onBreak = func() { check(a.t, js.DeleteConsumer(a.ctx, "SALES", "billing")) }
+				a.onMend = func() {
+					testutil.Must(js.CreateConsumer(a.ctx, "SALES", jetstream.ConsumerConfig{Durable: "billing", DeliverPolicy: jetstream.DeliverNewPolicy}))
+					a.work("invoicer", acknowledge)
+				}
+			},
+			want:   `A no_consumer: SALES > billing was deleted while invoicer was working on it\.`,
+			length: 5 * time.Minute,
 		},
 		"the worker is slow": {
 			start: func(a *drillApp) {

@@ -52,6 +52,21 @@ func TestRoutineHasNoFinding(t *testing.T) {
 				js.Conn().Flush()
 			})
 		}},
+		"a job that catches up and stays for a while": {length: 20 * time.Minute, start: func(a *drillApp) {
+			a.shop(jetstream.StreamConfig{}, jetstream.ConsumerConfig{})
+			a.every(90*time.Second, func(int) {
+				defer a.work("accounting", acknowledge).Close()
+				a.pause(25 * time.Second)
+			})
+		}},
+		"a worker that deletes its consumer when it is done": {start: func(a *drillApp) {
+			a.shop(jetstream.StreamConfig{}, jetstream.ConsumerConfig{})
+			js := testutil.Must(jetstream.New(a.work("invoicer", acknowledge)))
+			a.onBreak = func() { check(a.t, js.DeleteConsumer(a.ctx, "SALES", "billing")) }
+		}},
+		"a command of midge that gets no answer": {start: func(a *drillApp) {
+			a.call("midge explain --stream", "$JS.hub.API.STREAM.EXPLAIN.S")
+		}},
 		"a sender that works in bursts": {length: 5 * time.Minute, start: func(a *drillApp) {
 			a.listen(a.connect("index"), "export")
 			nc := a.connect("exporter")

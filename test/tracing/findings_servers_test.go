@@ -62,9 +62,95 @@ func TestServerThatHasGoneIsOneFinding(t *testing.T) {
 
 		c.Start(host)
 		a.serve(connectWithName(t, other, "a", ""), "prices", succeed)
-		time.Sleep(90 * time.Second)
-		expectOpenFindings(t, user, "after its return", "")
+		for range 9 { // the period still has the symptoms
+			time.Sleep(flows.Step)
+			expectOpenFindings(t, user, "after its return", "")
+		}
 	})
+}
+
+func TestHubThatHasGoneIsOneFinding(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		hub := harness.StartEmbedded(t, flowsAccounts+leafPort)
+		edge := harness.StartEmbedded(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://a:a@%s"}] }`, hub.LeafAddr()))
+		a := startDrill(t, []harness.Server{edge})
+		a.serve(harness.Connect(t, hub, nats.UserInfo("a", "a"), nats.NoReconnect()), "prices", succeed)
+		time.Sleep(time.Second)
+		a.call("till", "prices")
+		time.Sleep(2 * time.Minute)
+		hub.Stop(t)
+		time.Sleep(5 * time.Minute)
+		expectOpenFindings(t, a.connect("user"), "at the edge", `\$G server_gone: There is no connection for the hub .*`)
+	})
+}
+
+func TestLinkThatHasStalledLeavesNoFinding(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		hub := harness.StartEmbedded(t, "server_name: hub\n"+flowsAccounts+leafPort)
+		proxy := harness.NewFaultProxy(t, hub.LeafAddr())
+		edge := harness.StartEmbedded(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://a:a@%s"}] }`, proxy.Addr()))
+		a := startDrill(t, []harness.Server{edge})
+		a.serve(connectWithName(t, hub, "a", "pricing"), "prices", succeed)
+		time.Sleep(time.Second)
+		a.call("till", "prices")
+		user := a.connect("user")
+		time.Sleep(2 * time.Minute)
+		proxy.StallOnText("prices")
+		time.Sleep(30 * time.Second)
+		expectOpenFindings(t, user, "during the stall", `\$G server_gone: The server hub does not answer\.`)
+		proxy.EndStall()
+		for range 9 {
+			time.Sleep(flows.Step)
+			expectOpenFindings(t, user, "after the stall", "")
+		}
+	})
+}
+
+func TestAccountAtItsLimitOfLeafnodesIsAFinding(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		hub := harness.StartEmbedded(t, `accounts { A { users: [{user: a, password: a}], limits: {max_leafnodes: 1} } }`+"\n"+leafPort)
+		for range 2 {
+			harness.StartEmbedded(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://a:a@%s"}] }`, hub.LeafAddr()))
+		}
+		time.Sleep(flows.Step)
+		expectOpenFindings(t, connectWithName(t, hub, "a", "user"), "at the hub", `A limit: The account is at its limit of leafnodes, .*`)
+	})
+}
+
+func TestDeviceThatHangsIsAFinding(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		srv := harness.StartEmbedded(t, storeConfig(t.TempDir())+`server_name: m, mqtt { listen: "127.0.0.1:-1", ack_wait: "5s" }`)
+		harness.ConnectDevice(t, srv, harness.MQTTOptions{ID: "display"}).Subscribe("t", 1)
+		sensor := harness.ConnectDevice(t, srv, harness.MQTTOptions{ID: "sensor"})
+		for range 50 {
+			sensor.Publish("t", "21", 1)
+			time.Sleep(time.Second)
+		}
+		expectOpenFindings(t, harness.Connect(t, srv), "after 50 s", `\$G stuck: .* is stuck: .* again and again.*`)
+	})
+}
+
+func TestRefusedCertificatesAreAFinding(t *testing.T) {
+	t.Parallel()
+	ca := harness.NewAuthority(t)
+	cert, key := ca.Issue(t, "server", "")
+	srv := harness.StartBinary(t, fmt.Sprintf(`tls { cert_file: %q, key_file: %q, ca_file: %[1]q, verify: true }`, cert, key))
+	harness.WaitUntil(t, "the logins are a finding", func() bool {
+		if _, err := harness.Dial(srv, nats.Secure(ca.ClientTLSConfig())); err == nil {
+			t.Fatal("a client without a certificate has connected")
+		}
+		return sumFindings(t, `kind="login"`, srv) == 1
+	})
+}
+
+func TestNextServerCountsForOneThatIsFrozen(t *testing.T) {
+	t.Parallel()
+	servers := harness.Cluster{}.Start(t, harness.StartBinary, 2, func(i int) string { return fmt.Sprintf("server_name: n%d\n", i) + flowsAccounts })
+	harness.AwaitDelivery(t, connectWithName(t, servers[0], "a", "probe"), connectWithName(t, servers[1], "a", "probe"), "up")
+	defer harness.Pause(t, servers[0])()
+	if n := sumFindings(t, `kind="server_gone"`, servers[1]); n != 1 {
+		t.Errorf("the metrics have %d servers that are gone", n)
+	}
 }
 
 func TestEachFindingIsCountedOnOneServer(t *testing.T) {

@@ -41,7 +41,7 @@ func Gaps(reports ...*flows.Report) []string {
 	add(len(late) > 0, "Counting began or resumed on "+listServers(late)+" within the period: earlier figures from there may be missing.")
 	add(isOverflowing && !isShortened, "There are more flows than a server tells apart: some clients count as "+flows.Other+", wholly or in part.")
 	add(isRestricted, "Permissions or a tracing domain hide flows or their clients.")
-	add(isShortened, "The answer was shortened for lack of room: lines may be missing, and small flows count as "+flows.Other+".")
+	add(isShortened, "The answer was shortened for lack of room: lines and the lesser findings may be missing, and small flows count as "+flows.Other+".")
 	add(isSampled, "Busy clients were sampled: their totals are exact, but the split by subject and the times are estimates.")
 	return gaps
 }

@@ -82,6 +82,16 @@ type Failure struct {
 	Cause
 	// Detail is the error. It may have names and addresses from the configuration, and is only for system users.
 	Detail string
+	// Since is when the link was lost. It is zero if that is not known.
+	Since time.Time
+}
+
+// Following gives f the time of the failure before it, unless the link was up in between. last may be nil.
+func (f *Failure) Following(last *Failure) *Failure {
+	if f.Since.IsZero() && last != nil {
+		f.Since = last.Since
+	}
+	return f
 }
 
 // NewDialFailure returns the Failure for a server that could not be dialed.
@@ -95,11 +105,19 @@ func NewAccountFailure(err error) *Failure { return newFailure(causeAccount, err
 func NewServerNameFailure(name string) *Failure { return newFailure(causeServerName, name) }
 
 func newFailure(cause Cause, detail string) *Failure {
-	return &Failure{cause, redact.Truncate(redact.Text(detail))}
+	return &Failure{Cause: cause, Detail: redact.Truncate(redact.Text(detail))}
 }
 
 // NewCloseFailure returns the Failure for a closed connection. wasUp tells whether its handshake was complete.
 func NewCloseFailure(c *core.Conn, wasUp bool) *Failure {
+	f := explainClosing(c, wasUp)
+	if wasUp {
+		f.Since = c.LostAt()
+	}
+	return f
+}
+
+func explainClosing(c *core.Conn, wasUp bool) *Failure {
 	reason, _ := c.Closed()
 	detail := c.CloseDetail()
 	if reason == protocol.WrongPort && strings.Contains(detail, os.ErrDeadlineExceeded.Error()) {

@@ -83,6 +83,21 @@ func (s *Stream) DescribeDeletion(name string, asker disclosure.Asker) string {
 	return ""
 }
 
+// ListDeletions returns the latest deletions of durable consumers, by name. One may exist again. Call it on another
+// goroutine than the stream's.
+func (s *Stream) ListDeletions() map[string]diagnosis.Deletion {
+	byName := make(map[string]diagnosis.Deletion)
+	// The error can be ignored: the stream is gone.
+	_ = s.Inspect(func() {
+		if l := s.deletionLog; l != nil {
+			for _, d := range slices.Concat(l.requested, l.inactive) {
+				byName[d.name] = d.Deletion
+			}
+		}
+	})
+	return byName
+}
+
 // findDeletion returns the last deletion of the named consumer in this term, or the zero value if none is remembered.
 func (s *Stream) findDeletion(name string, asker disclosure.Asker) diagnosis.Deletion {
 	if s.deletionLog != nil {

@@ -43,7 +43,9 @@ func (f *Facts) isCertain(cause api.Cause) bool {
 	case api.CauseNoClient:
 		return hasOwnLimit || f.IsSubscriberKeptOut || f.WereClientsClosed
 	case api.CauseMaxAckPending, api.CauseFlowControl:
-		return hasOwnLimit
+		return hasOwnLimit || f.isForMQTT()
+	case api.CauseRedelivering: // MQTT has no NAK, and a device has no flow as a worker
+		return f.isForMQTT()
 	}
 	return false
 }

@@ -50,6 +50,10 @@ func (j *judge) judgeBacklog(a *account, x *flows.Fact) {
 		c.isNew = true
 	case !g.hasStoppedWith(b):
 		return
+	case g.differs(flows.Naks): // so its handler is not blocked
+		c.Text = fmt.Sprintf("%s has stopped with %s to do: %s refuses what it gets with NAK.",
+			nameConsumer(x), countMessages(b.Messages), listNames(flows.Naks, g))
+		c.Remedy, c.Since = "Find out why it fails on these messages.", flows.Earliest(c.Since, g.past.ChangedAt)
 	case cause != api.CauseMaxAckPending && cause != api.CauseFlowControl:
 		c.Text, c.Remedy = g.describeStop(x)
 	}
@@ -62,7 +66,7 @@ func (g *group) hasStoppedWith(b *flows.Backlog) bool {
 	if g.past.Length >= max(rest, minSteadyWork) { // its messages wait because of a backlog, and not for the next run of a job
 		rest = min(rest, g.past.Pause)
 	}
-	limit := max(minSilence, flows.SlowFactor*max(rest, g.past.UsualTime()), b.Allowed)
+	limit := max(minSilence, flows.SlowFactor*max(rest, g.past.UsualRest(), g.past.UsualTime()), b.Allowed)
 	hasWaited := b.Waited >= limit || flows.TimedOut(&g.total).Exceeds(flows.TimedOut(&g.past.Usual))
 	return hasWaited && b.Silence >= limit && b.Silence < flows.MaxChange+limit
 }
@@ -74,6 +78,30 @@ func (g *group) describeStop(x *flows.Fact) (text, remedy string) {
 		return text + fmt.Sprintf("%s is connected, but has acknowledged nothing for %s.", workers, silence), "Look for a handler that is blocked."
 	}
 	return text + fmt.Sprintf("%s has left, and nothing was acknowledged for %s.", workers, silence), "Start " + workers + " again."
+}
+
+// judgeDeletion judges a consumer that was deleted under a steady worker. A library then stops pulling.
+func (j *judge) judgeDeletion(a *account, x *flows.Fact) {
+	g := a.byKey[consumerThing(a.name, x.Stream, x.Consumer)]
+	if g == nil {
+		return
+	}
+	isLeftBehind := func(f *flows.Flow) bool {
+		hasMovedOn := slices.ContainsFunc(a.byClient[f.Client], func(o *group) bool { return o != g && o.key.Stream == x.Stream && o.total.Messages > 0 })
+		if !j.isOverdue(f) || !f.Past.IsConnected || hasMovedOn || f.Client == flows.FoldName(x.Client) {
+			return false
+		}
+		return x.First.Sub(f.Past.Last) <= max(minSilence, f.Past.Pause)
+	}
+	if !slices.ContainsFunc(g.flows, isLeftBehind) {
+		return
+	}
+	c := j.newFactCandidate(x, flows.KindNoConsumer)
+	c.Client, c.culprit = c.Flow.Client, nameConsumer(x)
+	c.Text = fmt.Sprintf("%s was deleted while %s was working on it.", nameConsumer(x), listNames(anyMessage, g))
+	c.Remedy = "Create the consumer again, and restart the worker. " + suggestExplain(x.Stream, x.Consumer)
+	c.explains = thingsOf(g)
+	j.add(c)
 }
 
 // judgeWorkers judges the deliveries of one consumer.
@@ -106,6 +134,9 @@ func (g *group) findRetries(a *account) (list []*candidate) {
 	}
 	x := a.backlogs[thing(g.key)]
 	for _, c := range list {
+		if x != nil && x.Backlog.Cause == string(api.CauseRedelivering) { // the leader may know the message
+			c.Remedy = cmp.Or(c.Remedy, wording.Escape(x.Remedy))
+		}
 		c.Remedy = cmp.Or(c.Remedy, suggestExplain(g.key.Stream, g.key.Consumer))
 		if x != nil && x.Backlog.Cause == string(api.CauseAckLate) && c.Instance == nil {
 			why := cmp.Or(wording.Escape(x.Text), "its ack_wait is too short.")

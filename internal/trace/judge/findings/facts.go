@@ -48,6 +48,7 @@ var factRules = map[flows.FactKind]struct {
 	flows.FactTakeover:        {flows.KindClientID, minRepeats, describeTakeovers},
 	flows.FactMissingConsumer: {flows.KindNoConsumer, minAttempts, describeMissingConsumer},
 	flows.FactMissingServer:   {flows.KindServerGone, 0, describeMissingServer},
+	flows.FactReturnedServer:  {flows.KindServerGone, 0, describeReturnedServer},
 	flows.FactNoLeader:        {flows.KindNoLeader, 0, describeNoLeader},
 	flows.FactCopy:            {flows.KindCopy, 0, describeCopy},
 }
@@ -55,13 +56,17 @@ var factRules = map[flows.FactKind]struct {
 func (j *judge) judgeFacts() {
 	for _, x := range mergeFacts(j.Facts) {
 		a, rule := j.accounts[x.Account], factRules[x.Kind]
-		if x.Backlog != nil {
+		switch {
+		case x.Backlog != nil:
 			j.judgeBacklog(a, x)
+			continue
+		case x.Kind == flows.FactDeletedConsumer:
+			j.judgeDeletion(a, x)
 			continue
 		}
 		// Libraries and tools find out what they may do by trying it.
 		isProbe := x.Kind == flows.FactDeniedPublish && (strings.HasPrefix(x.Subject, "$SYS.") || strings.HasPrefix(x.Subject, "$JS.API."))
-		if rule.describe == nil || x.Count < rule.minCount || (isProbe && (x.Count < minAttempts || strings.HasPrefix(x.Client, "midge "))) {
+		if rule.describe == nil || x.Count < rule.minCount || (isProbe && (x.Count < minAttempts || isOwnTool(x.Client))) {
 			continue
 		}
 		c := j.newFactCandidate(x, rule.kind)
@@ -84,7 +89,7 @@ func mergeFacts(list []flows.Fact) []*flows.Fact {
 	for _, x := range list {
 		key := x.FactKey
 		switch x.Kind {
-		case flows.FactMissingServer:
+		case flows.FactMissingServer, flows.FactReturnedServer:
 			key.Account, key.Client = "", x.Server
 		case flows.FactRefusedClient:
 			key.Client = cmp.Or(flows.FoldName(x.Client), x.Server)
@@ -189,16 +194,20 @@ func describeRefusedRequests(_ *account, x *flows.Fact, c *candidate) {
 }
 
 func describeRefusedClients(a *account, x *flows.Fact, c *candidate) {
-	if x.Account == "" {
+	switch {
+	case x.Account == "":
+		limit := cmp.Or(wording.Text(x.Detail), "max_connections")
 		c.Server = x.Server
-		c.Text = fmt.Sprintf("The server %s is at its limit max_connections, and has refused %s.",
-			summary.Name(x.Server), wording.CountThousands(x.Count, "client"))
-		c.Remedy = "Raise max_connections, or look for a client that does not close its connections."
-		return
+		c.Text = fmt.Sprintf("The server %s is at its limit %s, and has refused %s.", summary.Name(x.Server), limit, wording.CountThousands(x.Count, "client"))
+		c.Remedy = "Raise " + limit + ", or look for a client that opens too many connections."
+	case x.Detail == flows.DetailLeafnodes:
+		c.Text = fmt.Sprintf("The account is at its limit of leafnodes, and has refused one %s.", countTimes(x.Count))
+		c.Remedy, c.culprit = "Raise the account's max_leafnodes (leaf in its JWT).", x.Detail
+	default:
+		c.Text = fmt.Sprintf("The account is at its limit of connections, and has refused %s %s.", nameClient(x), countTimes(x.Count))
+		c.Remedy, c.culprit = "Raise the account's max_connections (conn in its JWT), or close other connections.", "connections"
+		c.explains = a.listWorkOf(nameInFlows(x), flows.Receive, flows.Consume)
 	}
-	c.Text = fmt.Sprintf("The account is at its limit of connections, and has refused %s %s.", nameClient(x), countTimes(x.Count))
-	c.Remedy, c.culprit = "Raise the account's max_connections (conn in its JWT), or close other connections.", "connections"
-	c.explains = a.listWorkOf(nameInFlows(x), flows.Receive, flows.Consume)
 }
 
 func describeRefusedSubscription(a *account, x *flows.Fact, c *candidate) {
@@ -261,6 +270,9 @@ func describeSlowConsumer(a *account, x *flows.Fact, c *candidate) {
 
 func describeFailedLogins(_ *account, x *flows.Fact, c *candidate) {
 	c.Text = fmt.Sprintf("%s of %s were refused.", wording.CountThousands(x.Count, "login"), nameClient(x))
+	if x.Detail == flows.DetailCertificate {
+		c.Text = fmt.Sprintf("%s of clients have failed because of a certificate.", wording.CountThousands(x.Count, "TLS handshake"))
+	}
 	c.Remedy = "Check its credentials. The log of " + summary.Name(x.Server) + " has the reason and the client's address."
 }
 
@@ -281,11 +293,16 @@ func describeMissingConsumer(a *account, x *flows.Fact, c *candidate) {
 func describeMissingServer(a *account, x *flows.Fact, c *candidate) {
 	c.Server = x.Server
 	c.Text = wording.Escape(x.Text)
-	c.Remedy = "Start it, or see in its log why it does not connect."
+	c.Remedy = cmp.Or(wording.Escape(x.Remedy), "Start it, or see in its log why it does not connect.")
 	c.explains = []thing{{Account: a.name, Role: roleQuorum}}
 	if !x.First.IsZero() {
 		c.explains = append(c.explains, thing{Account: a.name, Role: roleReach})
 	}
+}
+
+// describeReturnedServer takes in the symptoms that the period still has.
+func describeReturnedServer(a *account, _ *flows.Fact, c *candidate) {
+	c.isOver, c.explains = true, []thing{{Account: a.name, Role: roleAftermath}}
 }
 
 func describeNoLeader(a *account, x *flows.Fact, c *candidate) {

@@ -47,6 +47,7 @@ type candidate struct {
 	flows.Finding
 	weight float64 // orders those of one kind
 	isNew  bool    // see flows.Verdict
+	isOver bool    // so neither it nor its symptoms are listed
 
 	// It is a symptom if another candidate explains one of the things that it is about.
 	about, explains []thing
@@ -98,6 +99,7 @@ func Judge(r *flows.Report, expected []Expectation, nameOf func(account string) 
 	v := flows.Verdict{Findings: []flows.Finding{}}
 	for _, c := range j.listCauses() {
 		switch {
+		case c.isOver:
 		case isExpected(c):
 			v.Expected = append(v.Expected, c.Finding)
 		case c.isNew:
@@ -123,7 +125,7 @@ func (j *judge) judgeGroup(a *account, g *group) {
 
 // add proposes a candidate. One whose beginning is not known has that of the period.
 func (j *judge) add(c *candidate) {
-	key := kindInAccount{c.Account, c.Kind, c.isNew}
+	key := kindInAccount{c.Account, c.Kind, c.isNew || c.isOver}
 	j.numOfKind[key]++
 	if j.numOfKind[key] > maxOfKind {
 		return

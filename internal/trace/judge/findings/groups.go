@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/midge-nats/midge/internal/base/distinct"
 	"github.com/midge-nats/midge/internal/base/wording"
@@ -44,7 +45,9 @@ func groupByAccount(r *flows.Report) map[string]*account {
 	}
 	ensure("")
 	for i := range r.Flows {
-		ensure(r.Flows[i].Account).add(&r.Flows[i])
+		if f := &r.Flows[i]; !isOwnTool(f.Client) || !isAPI(f.Subject) {
+			ensure(f.Account).add(f)
+		}
 	}
 	for i := range r.Facts {
 		x := &r.Facts[i]
@@ -60,6 +63,13 @@ func groupByAccount(r *flows.Report) map[string]*account {
 		}
 	}
 	return accounts
+}
+
+// isOwnTool reports whether a client is a command of midge. Those find out what a server can tell them by asking.
+func isOwnTool(client string) bool { return strings.HasPrefix(client, "midge ") }
+
+func isAPI(subject string) bool {
+	return strings.HasPrefix(subject, "$JS.") || strings.HasPrefix(subject, "$SYS.")
 }
 
 func (a *account) add(f *flows.Flow) {
@@ -99,7 +109,8 @@ func (g *group) compare(measure flows.Measure) string {
 func (g *group) newCandidate(kind flows.FindingKind, measure flows.Measure) *candidate {
 	flow := slices.MaxFunc(g.flows, func(a, b *flows.Flow) int { return cmp.Compare(measure(&a.Counts).Part, measure(&b.Counts).Part) })
 	k := flow.Key
-	c := &candidate{weight: measure(&g.total).Share(), about: append([]thing{thing(g.key)}, serverThings(k.Account, roleReach)...)}
+	c := &candidate{weight: measure(&g.total).Share()}
+	c.about = slices.Concat([]thing{thing(g.key)}, serverThings(k.Account, roleReach), serverThings(k.Account, roleAftermath))
 	c.Finding = flows.Finding{
 		Account: k.Account, Kind: kind, Client: k.Client, Subject: k.Subject, Stream: k.Stream, Consumer: k.Consumer, Flow: k, Since: g.past.ChangedAt,
 	}

@@ -5,18 +5,13 @@ package findings
 import (
 	"cmp"
 	"fmt"
-	"time"
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/flows/summary"
 )
 
-const (
-	minTimes = 5 // above a median, for it to be compared
-	// minPeerSlowdown is less than what a change from the past takes, because peers share the load of their machines.
-	minPeerSlowdown = 20 * time.Millisecond
-)
+const minTimes = 5 // above a median, for it to be compared
 
 // member is one connection of a group.
 type member struct {
@@ -73,7 +68,7 @@ func (g *group) findSlow() (list []*candidate) {
 	for _, m := range g.members() {
 		rest := g.total.Took.Without(m.Took)
 		own, others := m.Took.Quantile(0.5), rest.Quantile(0.5)
-		if min(m.Took.Count(), rest.Count()) >= 2*minTimes && own >= max(flows.SlowFactor*others, others+minPeerSlowdown) {
+		if min(m.Took.Count(), rest.Count()) >= 2*minTimes && flows.IsMuchSlower(own, others) {
 			c := g.newCandidate(flows.KindSlow, anyMessage)
 			c.Text = fmt.Sprintf("%v takes %s on %s; the others, %s (median).", m, wording.Latency(own), g.target(), wording.Latency(others))
 			c.weight = float64(own) / float64(others)

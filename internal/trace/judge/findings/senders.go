@@ -77,24 +77,26 @@ func follows(p, ended *flows.Past) bool {
 	return p == nil || p.Since.IsZero() || p.Since.After(ended.Last.Add(-2*flows.Step))
 }
 
-// hasStopped reports whether f was steady, and has been silent for much longer than it ever is.
+// hasStopped reports whether the sender f is overdue, and is missed.
 func (j *judge) hasStopped(f *flows.Flow) bool {
 	p := f.Past
-	isAsking := strings.HasPrefix(f.Subject, "$JS.") || strings.HasPrefix(f.Subject, "$SYS.")
-	if !p.IsKnown() || !isPattern(f.Subject) || f.Client == flows.Other || isAsking || j.Shortened {
+	if !isPattern(f.Subject) || isAPI(f.Subject) || !j.isOverdue(f) || 2*p.Usual.Dropped > p.Usual.Messages {
 		return false
 	}
-	if 2*p.Usual.Dropped > p.Usual.Messages { // nobody misses it
+	// One that has left may be on a server that is not seen, or a job that is done.
+	return p.IsConnected || (summary.SeesAll(j.Report) && j.Until.Sub(p.Last) <= p.Last.Sub(p.Since))
+}
+
+// isOverdue reports whether f was steady, and has been silent for much longer than it ever is.
+func (j *judge) isOverdue(f *flows.Flow) bool {
+	p := f.Past
+	if !p.IsKnown() || f.Client == flows.Other || j.Shortened {
 		return false
 	}
 	silence := j.Until.Sub(p.Last)
 	hasResumed := f.Messages > 0 && !j.Since.Before(p.Last)
 	numMissed := float64(p.Usual.Messages) * silence.Seconds() / p.Length.Seconds()
-	if hasResumed || silence < max(minSilence, flows.SlowFactor*p.Pause) || numMissed < minMissed {
-		return false
-	}
-	// One that has left may be on a server that is not seen, or a job that is done.
-	return p.IsConnected || (summary.SeesAll(j.Report) && silence <= p.Last.Sub(p.Since))
+	return !hasResumed && silence >= max(minSilence, flows.SlowFactor*p.Pause) && numMissed >= minMissed
 }
 
 // goesOn reports whether the work of f, which has stopped, is in another flow: one that is folded differently, that of

@@ -14,13 +14,14 @@ type thing flows.Key
 
 // The roles of the things that are no groups.
 const (
-	roleClient  = "client"  // all that a client does
-	roleIntake  = "intake"  // the storing of messages in a stream
-	roleReaders = "readers" // all consumers of a stream
-	roleAcks    = "acks"    // the acknowledgements for a stream
-	roleTime    = "time"    // how long the requests of a group take, and not whether they fail
-	roleReach   = "reach"   // whatever a missing server may disturb
-	roleQuorum  = "quorum"  // the streams whose servers are missing
+	roleClient    = "client"    // all that a client does
+	roleIntake    = "intake"    // the storing of messages in a stream
+	roleReaders   = "readers"   // all consumers of a stream
+	roleAcks      = "acks"      // the acknowledgements for a stream
+	roleTime      = "time"      // how long the requests of a group take, and not whether they fail
+	roleReach     = "reach"     // whatever a missing server may disturb
+	roleAftermath = "aftermath" // the traffic that a missing server has disturbed, as opposed to a present state
+	roleQuorum    = "quorum"    // the streams whose servers are missing
 )
 
 func clientThing(account, name string) thing {
@@ -51,7 +52,9 @@ func asTimes(list []thing) []thing {
 }
 
 // isLoose reports whether x is so wide that a symptom also has to have begun with its cause.
-func (x thing) isLoose() bool { return x.Role == roleClient || x.Role == roleReach }
+func (x thing) isLoose() bool {
+	return x.Role == roleClient || x.Role == roleReach || x.Role == roleAftermath
+}
 
 // clients returns the clients of g that have a name.
 func (g *group) clients() (list []thing) {

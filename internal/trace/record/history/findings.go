@@ -25,7 +25,8 @@ func reportGaps(q *flowsQuery, account string, gaps ...drops.Gap) *flows.Report 
 		switch {
 		case g.IsDescribed:
 			x.Text = fmt.Sprintf("There is no connection for %s: %s.", g.Server, g.Why)
-		case g.Since.IsZero():
+			x.Remedy = "Check that the other server runs. The logs of both say why they do not connect."
+		case g.Why == whySilent:
 			x.Text = fmt.Sprintf("The server %s does not answer.", wording.Name(g.Server))
 		default:
 			x.Text = fmt.Sprintf("The server %s has been gone for %s.", wording.Name(g.Server), wording.Duration(time.Since(g.Since)))
@@ -33,6 +34,39 @@ func reportGaps(q *flowsQuery, account string, gaps ...drops.Gap) *flows.Report 
 		r.Facts = append(r.Facts, x)
 	}
 	return r
+}
+
+// reportReturns returns a report of the servers behind the given links that have come back within the period of q.
+func (f *Finder) reportReturns(q *flowsQuery, account string, links []*core.Conn) *flows.Report {
+	r := new(flows.Report)
+	if !q.Findings || !q.IsAboutNow(time.Now()) {
+		return r
+	}
+	for _, c := range links {
+		if since := f.departures.findLoss(account, c, q.Since.Add(-2*flows.Step)); !since.IsZero() { // a timeout shows late
+			key := flows.FactKey{Kind: flows.FactReturnedServer, Account: account}
+			r.Facts = append(r.Facts, flows.Fact{FactKey: key, Server: c.Name(), First: since})
+		}
+	}
+	return r
+}
+
+// AnyResponds reports whether the server behind one of the links responds in time. A frozen one keeps its link for
+// minutes.
+func (f *Finder) AnyResponds(links []*core.Conn) bool {
+	call := f.beginCall(links, func(c *core.Conn, id uint64) (refusal string) {
+		if !c.SendCall(core.LinkCall{ID: id, Body: []byte(flowsTag)}) { // the response to an empty query is empty
+			return whyClosed
+		}
+		return ""
+	})
+	defer f.endCall(call)
+	for result := range f.await(call, time.Now().Add(searchTime)) {
+		if result.refusal == "" {
+			return true
+		}
+	}
+	return false
 }
 
 // isToAskingHub reports whether c leads to a hub whose queries for flows come to this server.

@@ -264,7 +264,7 @@ func (f *Finder) gatherFlows(from *core.Conn, q *flowsQuery, answered []string) 
 	inside.Add(missing)
 	addGap := func(result callResult) {
 		c, sum := result.link, &inside
-		gap, account := drops.Gap{Server: cmp.Or(c.Name(), "an unnamed server"), Why: result.refusal}, ""
+		gap, account := drops.Gap{Server: cmp.Or(c.Name(), "an unnamed server"), Why: result.refusal, Since: c.LastRead().Time()}, ""
 		if c.Kind().IsLeafnode() {
 			sum, account = &outside, c.Account().Name()
 		}
@@ -272,6 +272,7 @@ func (f *Finder) gatherFlows(from *core.Conn, q *flowsQuery, answered []string) 
 		case !c.PeerIsMidge():
 			sum.Add(&flows.Report{NotCounted: []string{gap.Server}})
 		case result.refusal == whySilent:
+			f.departures.addSilence(c)
 			sum.Add(reportGaps(q, account, gap))
 		default:
 			sum.Add(&flows.Report{Unanswered: []string{gap.Server}})
@@ -314,7 +315,13 @@ func (f *Finder) findLinksForFlows(from *core.Conn, q *flowsQuery) (links []*cor
 	var missing flows.Sum
 	var gaps report
 	links, view = f.findNextServers(from, &gaps), f.server.Broker.TracePolicy().View
+	routes, unreachable := f.server.Routes()
+	if len(unreachable) <= len(f.departures.list("", routes, time.Time{})) { // the same servers are listed by name
+		gaps.Inside.Missing = slices.DeleteFunc(gaps.Inside.Missing, func(g drops.Gap) bool { return slices.Contains(unreachable, g) })
+	}
 	missing.Add(reportGaps(q, "", gaps.Inside.Missing...))
+	gateways, _ := f.server.Gateways()
+	missing.Add(f.reportReturns(q, "", slices.Concat(routes, gateways)))
 	addLeafnodes := func(name string, acc *core.Account) {
 		var gaps report
 		way := q.Way
@@ -322,6 +329,9 @@ func (f *Finder) findLinksForFlows(from *core.Conn, q *flowsQuery) (links []*cor
 		links = append(links, f.findNextLeafnodes(from, acc, &way, &gaps)...)
 		if len(gaps.Inside.Missing) > 0 {
 			missing.Add(reportGaps(q, name, gaps.Inside.Missing...))
+		}
+		if acc != nil {
+			missing.Add(f.reportReturns(q, name, acc.EstablishedLeafnodes()))
 		}
 	}
 	if q.Account == "" {
