@@ -143,11 +143,13 @@ func (p *program) printAnswer(asJSON bool, answer any, format func() string) (er
 func (f *consumerFlags) listConsumers(ctx context.Context, client *jsclient.Client) (list *report.ConsumerList, err error) {
 	names, isStale := []string{f.stream}, false
 	if f.allStreams {
-		if names, isStale, err = client.ListStreamNames(ctx); err != nil {
+		names, isStale, err = client.ListStreamNames(ctx)
+		if err != nil {
 			return nil, err
 		}
 	}
-	if list, err = client.ExplainStreams(ctx, names); err != nil {
+	list, err = client.ExplainStreams(ctx, names)
+	if err != nil {
 		return nil, err
 	}
 	list.Stale = isStale
