@@ -94,7 +94,7 @@ func checkNotes(t *testing.T, b *browser) {
 	b.click(`#streams [href$="RETURNS"]`)
 	b.await(`/Consumer refunds: its filter/.test(text(".problem"))`)
 	b.click(".problem a")
-	look("healthy", `/healthy/.test(text("h1")) && /is not stuck/.test(text(".verdict.warning")) && /Its filter/.test(text(".problem"))`)
+	look("healthy", `/problem/.test(text("h1")) && /is not stuck/.test(text(".verdict.warning")) && /Its filter/.test(text(".problem"))`)
 	b.fill("#search", "q", longSubject)
 	eval[any](b, `document.querySelector("#search").requestSubmit()`)
 	look("search", `/stream_limits/.test(text("#found"))`)
