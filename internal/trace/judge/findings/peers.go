@@ -5,13 +5,19 @@ package findings
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/flows/summary"
 )
 
-const minTimes = 5 // above a median, for it to be compared
+const (
+	minTimes = 5 // above a median, for it to be compared
+	// Below the time that flows.IsMuchSlower wants, a busy machine or a new instance explains more than its factor.
+	shortTimeFactor = 10
+	minShortTime    = 20 * time.Millisecond
+)
 
 // member is one connection of a group.
 type member struct {
@@ -68,7 +74,8 @@ func (g *group) findSlow() (list []*candidate) {
 	for _, m := range g.members() {
 		rest := g.total.Took.Without(m.Took)
 		own, others := m.Took.Quantile(0.5), rest.Quantile(0.5)
-		if min(m.Took.Count(), rest.Count()) >= 2*minTimes && flows.IsMuchSlower(own, others) {
+		isSlower := flows.IsMuchSlower(own, others) || own >= max(shortTimeFactor*others, minShortTime)
+		if min(m.Took.Count(), rest.Count()) >= 2*minTimes && isSlower {
 			c := g.newCandidate(flows.KindSlow, anyMessage)
 			c.Text = fmt.Sprintf("%v takes %s on %s; the others, %s (median).", m, wording.Latency(own), g.target(), wording.Latency(others))
 			c.weight = float64(own) / float64(others)
