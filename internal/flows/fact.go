@@ -50,6 +50,8 @@ const (
 
 	maxFacts       = 2000 // of a server or a report
 	maxFactsOfKind = 32   // in one account of a server
+	// replacementPause keeps more facts than there is room for from replacing each other with every message.
+	replacementPause = 10 * time.Millisecond
 )
 
 // FactKey names a Fact. A field that does not apply is empty, and so is Account if a server has no account to blame.
@@ -102,7 +104,13 @@ func (k FactKind) IsLoss() bool { return k == FactGivenUp || k == FactRemoved ||
 type FactTable struct {
 	mu       sync.Mutex
 	numFacts int
-	byKind   map[FactKey]map[FactKey]*Fact // the outer key has only the kind and the account
+	sweptAt  time.Time
+	byKind   map[FactKey]*factsOfKind // the key has only the kind and the account
+}
+
+type factsOfKind struct {
+	facts      map[FactKey]*Fact
+	replacedAt time.Time
 }
 
 // Add counts x.Count occurrences at this moment. A text in x replaces that of the earlier ones.
@@ -128,29 +136,44 @@ func (t *FactTable) Add(x Fact) {
 // hides no other trouble.
 func (t *FactTable) ensureLocked(key FactKey, now time.Time) *Fact {
 	kind := FactKey{Kind: key.Kind, Account: key.Account}
-	if f := t.byKind[kind][key]; f != nil {
-		return f
-	}
-	if t.numFacts >= maxFacts && len(t.byKind[kind]) == 0 {
-		t.removeLocked(func(f *Fact) bool { return now.Sub(f.Last) > time.Minute && !f.Kind.IsLoss() })
-	}
-	if own := t.byKind[kind]; len(own) >= maxFactsOfKind || (len(own) > 0 && t.numFacts >= maxFacts) {
-		delete(own, slices.MinFunc(slices.Collect(maps.Values(own)), func(a, b *Fact) int { return a.worth(now) - b.worth(now) }).FactKey)
+	own := t.byKind[kind]
+	switch {
+	case own == nil:
+		own = t.addKindLocked(kind, now)
+	case own.facts[key] != nil:
+		return own.facts[key]
+	case len(own.facts) < maxFactsOfKind && t.numFacts < maxFacts:
+	case now.Sub(own.replacedAt) < replacementPause:
+		return nil
+	default:
+		least := slices.MinFunc(slices.Collect(maps.Values(own.facts)), func(a, b *Fact) int { return a.worth(now) - b.worth(now) })
+		delete(own.facts, least.FactKey)
+		own.replacedAt = now
 		t.numFacts--
+	}
+	if own == nil {
+		return nil
+	}
+	f := &Fact{FactKey: key}
+	own.facts[key] = f
+	t.numFacts++
+	return f
+}
+
+// addKindLocked returns nil if there is no room.
+func (t *FactTable) addKindLocked(kind FactKey, now time.Time) *factsOfKind {
+	if t.numFacts >= maxFacts && now.Sub(t.sweptAt) >= time.Second {
+		t.sweptAt = now
+		t.removeLocked(func(f *Fact) bool { return now.Sub(f.Last) > time.Minute && !f.Kind.IsLoss() })
 	}
 	if t.numFacts >= maxFacts {
 		return nil
 	}
 	if t.byKind == nil {
-		t.byKind = make(map[FactKey]map[FactKey]*Fact)
+		t.byKind = make(map[FactKey]*factsOfKind)
 	}
-	if t.byKind[kind] == nil {
-		t.byKind[kind] = make(map[FactKey]*Fact)
-	}
-	f := &Fact{FactKey: key}
-	t.byKind[kind][key] = f
-	t.numFacts++
-	return f
+	t.byKind[kind] = &factsOfKind{facts: make(map[FactKey]*Fact)}
+	return t.byKind[kind]
 }
 
 // worth is highest for what is recent and has been repeated.
@@ -160,10 +183,10 @@ func (f *Fact) worth(now time.Time) int {
 
 func (t *FactTable) removeLocked(isOld func(*Fact) bool) {
 	t.numFacts = 0
-	maps.DeleteFunc(t.byKind, func(_ FactKey, own map[FactKey]*Fact) bool {
-		maps.DeleteFunc(own, func(_ FactKey, f *Fact) bool { return isOld(f) })
-		t.numFacts += len(own)
-		return len(own) == 0
+	maps.DeleteFunc(t.byKind, func(_ FactKey, own *factsOfKind) bool {
+		maps.DeleteFunc(own.facts, func(_ FactKey, f *Fact) bool { return isOld(f) })
+		t.numFacts += len(own.facts)
+		return len(own.facts) == 0
 	})
 }
 
@@ -171,7 +194,7 @@ func (t *FactTable) removeLocked(isOld func(*Fact) bool) {
 func (t *FactTable) List(beginOf func(account string) time.Time) (list []Fact) {
 	t.mu.Lock()
 	for _, own := range t.byKind {
-		for _, f := range own {
+		for _, f := range own.facts {
 			list = append(list, *f)
 		}
 	}
