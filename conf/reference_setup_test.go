@@ -67,7 +67,7 @@ var exampleTemplates = map[string]configTemplate{
 	"jetstream/max_file_store":   "jetstream { max_file_store: 1\n%s }",
 	"trace":                      "jetstream: true, trace { %s }",
 	"sample":                     "trace { sample: [{ account: OTHER, subject: other\n%s }] }",
-	"expected":                   "trace { expected: [{ kind: stuck\n%s }] }",
+	"expected":                   "trace { expected: [{ account: OTHER, kind: stuck\n%s }] }",
 	"history":                    "store_dir: other, trace { history { %s } }",
 	"proxy-tls/cert_file":        "leafnodes { remotes: [{ proxy { tls { " + otherCert + "%s } } }] }",
 	"proxy-tls/key_file":         "leafnodes { remotes: [{ proxy { tls { cert_file: server.pem, key_file: server.key\n%s } } }] }",

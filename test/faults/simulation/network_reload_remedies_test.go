@@ -49,7 +49,24 @@ func TestRefusedSubscriptionNeedsRestart(t *testing.T) {
 	}
 }
 
-// The leader knows of no refusal if a reload has removed the subscription.
+// The leader knows of no refusal on another server.
+func TestSubscriptionRefusedByALeafnodeNeedsRestart(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		leaf := fillTemplate(leafTemplate, "@LEAF", "")
+		denied := strings.Replace(leaf, "password: x", "password: x, "+denying("subscribe", "inbox.>"), 1)
+		nodes := newSystem(t, fillTemplate(hubTemplate, "@HUB", ""), denied).nodes
+		time.Sleep(5 * time.Second)
+		s := newScene(nodes[0], nodes[0], nil, nil)
+		s.startWorker(nodes[1], "app", nil)
+		s.publish(3)
+		s.run(3 * time.Second)
+		s.expect(api.CauseDeliveryLost, "If its subscription was refused, restart the client afterwards")
+		nodes[1].reload(leaf)
+		s.startWorker(nodes[1], "app", nil)
+		s.expectFlow()
+	})
+}
+
 func TestRemovedSubscriptionNeedsRestart(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s, permit := denyWorker(t, denying("subscribe", "other"), nil, nil)
@@ -57,7 +74,7 @@ func TestRemovedSubscriptionNeedsRestart(t *testing.T) {
 		s.publish(1)
 		permit(denying("subscribe", "other"))
 		s.run(3 * time.Second)
-		s.expect(api.CauseDeliveryLost, "If its subscription was refused, restart the client afterwards")
+		s.expect(api.CauseDeliveryLost, "was refused that subscription earlier", "Restart the client")
 		s.startWorker(s.node, "worker", nil)
 		s.expectFlow()
 	})

@@ -37,6 +37,7 @@ const onlyLooks = "it changes nothing, and only says where to look"
 var unapplied = map[string]string{
 	"NoteReset":    "it has no remedy",
 	"NoteTimedOut": "it has no remedy",
+	"NoteFinding":  "it has the remedy of a finding",
 
 	"it existed before":      "it is no advice",
 	"message was sent":       "nothing is to be done",
