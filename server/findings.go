@@ -70,13 +70,14 @@ func (s *Server) judge(r *flows.Report) flows.Verdict {
 }
 
 // countFindings counts the open findings if this is the one server that does, so that their sum over all is right.
-func (s *Server) countFindings() (counts []monitor.FindingCount) {
+func (s *Server) countFindings() (counts []monitor.FindingCount, err error) {
 	if !s.isFirstMidge() {
-		return nil
+		return nil, nil
 	}
 	list, err := s.dropFinder.ListOwnFindings()
 	if err != nil {
 		s.log.Warnf("The metrics lack the findings: %v", err)
+		return nil, err
 	}
 	byKind := make(map[monitor.FindingCount]int)
 	for _, f := range list {
@@ -86,7 +87,7 @@ func (s *Server) countFindings() (counts []monitor.FindingCount) {
 		x.Count = n
 		counts = append(counts, x)
 	}
-	return counts
+	return counts, nil
 }
 
 // isFirstMidge reports whether no midge that responds to this server has an earlier name of its cluster, or of its own.

@@ -17,6 +17,14 @@ groups:
           summary: "{{ $labels.instance }} is not healthy"
           description: "/healthz?details=true says why."
 
+      - alert: MidgeFindingsUnknown
+        expr: midge_scrape_failed{path="findings"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot count the findings, so no alert about them can fire"
+          description: "Its log says why."
+
       # These two do not wait, because the rest may fill within minutes. Their second condition is for space that
       # something other than streams takes.
       - alert: MidgeStorageNearlyFull

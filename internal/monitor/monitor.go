@@ -65,7 +65,7 @@ type Source struct {
 	// function may be nil.
 	TraceDomainNotices func() []string
 	// Findings counts the open findings that this server reports for its system. The function may be nil.
-	Findings func() []FindingCount
+	Findings func() ([]FindingCount, error)
 }
 
 // Monitor builds the monitoring pages of a server. It observes connection events, so that it can also list closed

@@ -24,7 +24,7 @@ type Snapshot struct {
 	// MQTTConns counts the MQTT connections by version, such as "3.1.1". It is nil if there is no MQTT listener. It is
 	// a pointer because Snapshot is part of a released API, and must stay comparable.
 	MQTTConns *map[string]int
-	// Findings is a pointer for the same reason. It may be nil.
+	// Findings is a pointer for the same reason. It is nil if they could not be counted.
 	Findings *[]FindingCount
 }
 
@@ -68,8 +68,11 @@ func (m *Monitor) Snapshot() (*Snapshot, error) {
 	if s.Varz.MQTT.Port != 0 {
 		s.MQTTConns = new(m.countMQTTConns())
 	}
-	if m.Findings != nil {
-		s.Findings = new(m.Findings())
+	if m.Findings == nil {
+		return s, nil
+	}
+	if counts, err := m.Findings(); err == nil {
+		s.Findings = &counts
 	}
 	return s, nil
 }

@@ -89,6 +89,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 		}
 		s.emitGauge("midge_scrape_failed", boolToFloat(failed), label{"path", path})
 	}
+	s.emitGauge("midge_scrape_failed", boolToFloat(err != nil || p.Findings == nil), label{"path", "findings"})
 	for _, list := range c.extraMetrics {
 		for _, f := range list() {
 			s.emitExtra(f)

@@ -93,14 +93,14 @@ func TestAllPagesBecomeMetrics(t *testing.T) {
 // If there is no snapshot at all, every page is reported as failed.
 func TestFailedPageIsCounted(t *testing.T) {
 	s := snapshot(t)
-	s.HealthStatus = http.StatusInternalServerError
+	s.HealthStatus, s.Findings = http.StatusInternalServerError, nil
 	for _, c := range []struct {
 		got  string
 		want []string
 	}{
 		{scrape(t, s, nil), []string{
 			`midge_scrape_failed{path="/healthz",server_id="NA"} 1`, `midge_scrape_failed{path="/varz",server_id="NA"} 0`,
-			`gnatsd_varz_in_msgs{server_id="NA"} 7`,
+			`midge_scrape_failed{path="findings",server_id="NA"} 1`, `gnatsd_varz_in_msgs{server_id="NA"} 7`,
 		}},
 		{
 			scrape(t, nil, errors.New("no pages")),

@@ -9,12 +9,14 @@ tests:
       - {series: 'up{job="midge", instance="restarted"}', values: 1x8 0 1}
       - {series: 'gnatsd_healthz_status{instance="ill"}', values: 0x10}
       - {series: 'gnatsd_healthz_status{instance="catching up"}', values: 1x6 0x3}
+      - {series: 'midge_scrape_failed{instance="blind", path="findings"}', values: 1x10}
     promql_expr_test:
       - expr: &firing count by (alertname, instance, account, kind) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples:
           - {labels: '{alertname="MidgeServerDown", instance="down"}', value: 1}
           - {labels: '{alertname="MidgeServerUnhealthy", instance="ill"}', value: 1}
+          - {labels: '{alertname="MidgeFindingsUnknown", instance="blind"}', value: 1}
 
   - name: storage alerts at once, however it ends
     interval: 1m
