@@ -28,8 +28,7 @@ func (s *Server) listFacts(q *flows.Query, includes func(account string) bool) [
 		return end
 	})
 	list = slices.DeleteFunc(list, func(x flows.Fact) bool {
-		isInPeriod := x.First.Before(q.Until) && (!x.Last.Before(q.Since) || x.Kind.IsLoss())
-		return !includes(x.Account) || !isInPeriod || (isAboutNow && s.isMended(&x))
+		return !includes(x.Account) || !x.IsIn(q) || (isAboutNow && s.isMended(&x))
 	})
 	if isAboutNow {
 		for acc := range s.broker.Accounts() {

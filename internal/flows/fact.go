@@ -13,7 +13,7 @@ type FactKind string
 // The kinds of facts. They are sent to other servers.
 const (
 	FactGivenUp         FactKind = "given_up"
-	FactRemoved         FactKind = "removed" // Detail is the limit
+	FactRemoved         FactKind = "removed" // Detail is the limit, and Consumer is empty if several have lost messages
 	FactReusedID        FactKind = "reused_id"
 	FactRefusedMessage  FactKind = "refused_message" // by a limit of Stream
 	FactRefusedRequest  FactKind = "refused_request" // for a stream or consumer, by a limit; Detail is the error
@@ -77,6 +77,8 @@ type Fact struct {
 	Count uint64    `json:"count,omitempty"`
 	First time.Time `json:"first,omitzero"`
 	Last  time.Time `json:"last,omitzero"`
+	// IsAtLeast is set if Count may be too low.
+	IsAtLeast bool `json:"at_least,omitempty"`
 
 	// Text and Remedy may have subjects and clients, so not everybody gets them.
 	Text    string   `json:"text,omitempty"`
@@ -99,6 +101,26 @@ type Backlog struct {
 // IsLoss reports whether a stream had accepted work that is now lost.
 func (k FactKind) IsLoss() bool { return k == FactGivenUp || k == FactRemoved || k == FactReusedID }
 
+// IsOfOthers reports whether k stands for the losses of its kind and account that a FactTable has no room for.
+func (k *FactKey) IsOfOthers() bool { return k.Kind.IsLoss() && k.Stream == "" }
+
+// Cause returns the key under which facts are added up. A limit is one cause, whichever consumers it affects.
+func (k FactKey) Cause() FactKey {
+	if k.Kind == FactRemoved {
+		k.Consumer = ""
+	}
+	return k
+}
+
+// IsIn reports whether x is known to have happened in the period of a normalized query.
+func (f *Fact) IsIn(q *Query) bool {
+	isWithin := func(t time.Time) bool { return !t.Before(q.Since) && t.Before(q.Until) }
+	if f.Kind.IsLoss() { // it may have paused for long
+		return q.IsOpen || isWithin(f.First) || isWithin(f.Last)
+	}
+	return f.First.Before(q.Until) && !f.Last.Before(q.Since)
+}
+
 // FactTable counts the recent facts of one server. It is safe for concurrent use, and its lock is a leaf. The zero
 // value is empty.
 type FactTable struct {
@@ -118,22 +140,36 @@ func (t *FactTable) Add(x Fact) {
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	f := t.ensureLocked(x.FactKey, now)
+	if x.Count == 0 && x.IsAtLeast { // what only may have happened is no fact of its own
+		if own := t.byKind[FactKey{Kind: x.Kind, Account: x.Account}]; own != nil && own.facts[x.Cause()] != nil {
+			own.facts[x.Cause()].IsAtLeast = true
+		}
+		return
+	}
+	f := t.ensureLocked(x.Cause(), now)
 	if f == nil {
 		return
 	}
 	if pause := now.Sub(f.Last); pause > FactAge || (pause > time.Minute && !x.Kind.IsLoss()) {
 		f.Count, f.First = 0, now
+		f.IsAtLeast = false
+	}
+	switch {
+	case f.IsOfOthers():
+	case f.Count == 0:
+		f.Consumer = x.Consumer
+	case f.Consumer != x.Consumer:
+		f.Consumer = ""
 	}
 	f.Count += x.Count
-	f.Last = now
+	f.Last, f.IsAtLeast = now, f.IsAtLeast || x.IsAtLeast
 	if x.Text != "" {
 		f.Text, f.Remedy = x.Text, x.Remedy
 	}
 }
 
 // ensureLocked returns nil if there is no room. A new fact replaces only one of its kind and account, so that a flood
-// hides no other trouble.
+// hides no other trouble. A loss replaces none, because the counts would be wrong: see FactKey.IsOfOthers.
 func (t *FactTable) ensureLocked(key FactKey, now time.Time) *Fact {
 	kind := FactKey{Kind: key.Kind, Account: key.Account}
 	own := t.byKind[kind]
@@ -143,6 +179,10 @@ func (t *FactTable) ensureLocked(key FactKey, now time.Time) *Fact {
 	case own.facts[key] != nil:
 		return own.facts[key]
 	case len(own.facts) < maxFactsOfKind && t.numFacts < maxFacts:
+	case key.Kind.IsLoss() && own.facts[kind] != nil:
+		return own.facts[kind]
+	case key.Kind.IsLoss():
+		key = kind
 	case now.Sub(own.replacedAt) < replacementPause:
 		return nil
 	default:

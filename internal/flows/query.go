@@ -38,6 +38,8 @@ type Query struct {
 	IsFolded bool `json:"folded,omitempty"`
 	// Findings asks for those that were open in the period. Without Since and Until, that is OpenPeriod.
 	Findings bool `json:"findings,omitempty"`
+	// IsOpen is set by Normalize for that last case, in which work that was lost earlier counts too.
+	IsOpen bool `json:"open,omitempty"`
 }
 
 // StepAt returns the length of the steps in which flows of the given age are kept. The extra minute lets a query for
@@ -55,7 +57,7 @@ func StepAt(age time.Duration) time.Duration {
 // Normalize fills in the defaults, and widens the period to whole steps.
 func (q *Query) Normalize(now time.Time) error {
 	if q.Findings && q.Since.IsZero() && q.Until.IsZero() {
-		q.Since = now.Add(-OpenPeriod)
+		q.Since, q.IsOpen = now.Add(-OpenPeriod), true
 	}
 	if q.Until.IsZero() || q.Until.After(now) {
 		q.Until = now.Add(time.Nanosecond) // so that a step that begins at this moment counts

@@ -49,6 +49,9 @@ func (p *pasts) learn(l steps, until time.Time) {
 }
 
 func (p *pasts) addFlow(f *flows.Flow, s step) {
+	if f.Role == flows.Consume && f.Messages+f.Errors+f.Took.Count() == 0 { // a limit's removals say nothing about a worker
+		return
+	}
 	x := p.flows[f.Key]
 	if x == nil {
 		if f.IsOfStream() || len(p.flows) >= maxAccountPasts {

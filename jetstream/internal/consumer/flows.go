@@ -11,7 +11,6 @@ import (
 	"github.com/midge-nats/midge/internal/core"
 	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/trace/record/event"
-	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // maxWorkers limits the pairs of a consumer and a connection that a stream tells apart between two takes.
@@ -60,20 +59,17 @@ func (c *Consumer) withdrawFilters() {
 	c.filterSubs = nil
 }
 
-// CountRemovedUnread counts messages that a limit has removed before their delivery. Nobody relies on a temporary
-// reader getting all.
-func (c *Consumer) CountRemovedUnread(n uint64, limit api.RemovalCause) {
-	if c.cfg.Durable != "" {
-		c.countLost(nil, n, flows.FactKey{Kind: flows.FactRemoved, Detail: string(limit)})
-	}
-}
+// NeedsEachMessage reports whether it is a loss if c misses a message. Nobody relies on a temporary reader getting all.
+func (c *Consumer) NeedsEachMessage() bool { return c.cfg.Durable != "" && c.isInFlows() }
 
-// countLost counts messages that the consumer will never handle, for the reason that key gives.
-func (c *Consumer) countLost(client *core.ClientIdentity, n uint64, key flows.FactKey) {
+// CountRemovedUnread counts messages that a limit has removed before their delivery.
+func (c *Consumer) CountRemovedUnread(n uint64) { c.countInFlow(nil, flows.Counts{Dropped: n}) }
+
+// countGivenUp counts a message that has reached max_deliver.
+func (c *Consumer) countGivenUp(client *core.ClientIdentity) {
 	if c.isInFlows() {
-		key.Stream, key.Consumer = c.env.Stream, c.name
-		c.env.Account.NoteFact(flows.Fact{FactKey: key, Count: n})
-		c.countInFlow(client, flows.Counts{Dropped: n})
+		c.env.Account.NoteFact(flows.Fact{FactKey: flows.FactKey{Kind: flows.FactGivenUp, Stream: c.env.Stream, Consumer: c.name}, Count: 1})
+		c.countInFlow(client, flows.Counts{Dropped: 1})
 	}
 }
 

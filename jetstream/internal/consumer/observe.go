@@ -43,7 +43,7 @@ func (c *Consumer) observeWith(e *event.Event, p store.Pending, isPending bool) 
 		c.recordFailure(e.Seq, len(c.cfg.BackOff) == 0)
 		c.countInFlow(e.Client, flows.Counts{Errors: 1, Failures: flows.Failures{TimedOut: 1}})
 	case event.GivenUp:
-		c.countLost(e.Client, 1, flows.FactKey{Kind: flows.FactGivenUp})
+		c.countGivenUp(e.Client)
 	}
 	c.stream.Observe(c, *e)
 }

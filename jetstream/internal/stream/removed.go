@@ -45,6 +45,7 @@ func (rm *remover) notifyRemovedAfter(numAppended int) {
 		}
 		rm.recordRemoval(m.Cause, store.SeqSpan{First: m.Seq, Last: m.Seq}, &rm.unhandled)
 		rm.countIfLost(&losses, &m)
+		rm.noteUnread(m.Cause)
 	}
 	rm.notifyRemovedInBulk(bulk, &losses)
 	rm.bulk = bulk
@@ -83,14 +84,15 @@ func (rm *remover) recordLoss(c *consumer.Consumer, cause store.RemovalCause, la
 	if cause == store.CauseUnknown || cause == store.CauseAck || cause == store.CauseFired || n == 0 {
 		return
 	}
-	if state == api.UnhandledIfMatching || lastSeq <= rm.losses.undoneUpTo { // a failed commit may have brought back a counted one
+	isCertain := state != api.UnhandledIfMatching && lastSeq > rm.losses.undoneUpTo // a failed commit may have brought back a counted one
+	if !isCertain {
 		c.RecordLoss(apiRemovalCauses[cause], false, lastSeq, 0, n)
 	} else {
 		c.RecordLoss(apiRemovalCauses[cause], state == api.UnhandledUnacknowledged, lastSeq, n, 0)
-		isReplaced := cause == store.CauseMaxMsgsPerSubject
-		if state == api.UnhandledWaiting && cause.IsLimit() && !isReplaced {
-			c.CountRemovedUnread(n, apiRemovalCauses[cause])
-		}
+	}
+	isReplaced := cause == store.CauseMaxMsgsPerSubject
+	if state != api.UnhandledUnacknowledged && cause.IsLimit() && !isReplaced && c.NeedsEachMessage() {
+		rm.unread.add(c, n, isCertain)
 	}
 }
 
@@ -132,6 +134,7 @@ func (rm *remover) recordRemovedSpans(spans []store.RemovedSpan, losses *lossBat
 			lastSeq, n := countWithin(&span.SeqSpan, e.SeqRange)
 			rm.recordLoss(s.consumers[e.Name], span.Cause, lastSeq, n, e.State)
 		}
+		rm.noteUnread(span.Cause)
 		mayMatch := func(e unhandledEntry) bool { return e.State == api.UnhandledIfMatching && e.First <= span.Last }
 		if rm.recordsLosses(span.Cause) && (rm.unhandled.isIncomplete || slices.ContainsFunc(rm.unhandled.entries, mayMatch)) {
 			rm.recordUnlistedLoss(span.Cause) // countIfLost takes only what is certain

@@ -92,6 +92,10 @@ func (rm *remover) notifyRemovedForOneCause(removed []store.RemovedMessage, loss
 	}
 	fates := make([]removalFate, len(removed))
 	rm.updateGroupMembers(&set, cause, fates)
+	if rm.unread.isShared && rm.unread.n < uint64(len(removed)) { // their filters may differ
+		rm.unread.isAtLeast = true
+	}
+	rm.noteUnread(cause)
 	for _, g := range affected {
 		g.addToFates(set.All, fates)
 		g.Seqs = nil

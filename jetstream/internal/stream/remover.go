@@ -23,6 +23,7 @@ type remover struct {
 	filterGroups *filterGroups          // nil until groupConsumers is called
 	inherited    inheritedDeliveries    // deliveries that Stream.consumersByFilter may not lead to
 	unhandled    unhandledSet           // reusable; the consumers that had yet to handle the message in question
+	unread       unreadMessages
 
 	// What is kept about removed messages.
 	history   removalHistory // why the latest messages were removed

@@ -22,8 +22,6 @@ const (
 	minRepeats = 5
 	// minAttempts is minRepeats for what a library tries once or twice before it learns better.
 	minAttempts = 3
-
-	uniqueIDRemedy = "Give each message a Nats-Msg-Id of its own, and publish the discarded ones again."
 )
 
 // factRules has the kind of finding for each kind of fact, the count that it takes, and what completes its candidate.
@@ -70,7 +68,11 @@ func (j *judge) judgeFacts() {
 			continue
 		}
 		c := j.newFactCandidate(x, rule.kind)
-		rule.describe(a, x, c)
+		if x.IsOfOthers() {
+			describeOtherLosses(x, c)
+		} else {
+			rule.describe(a, x, c)
+		}
 		switch {
 		case x.Kind == flows.FactFailedLogin: // a refused client is in no account
 			for _, other := range j.accounts {
@@ -87,7 +89,7 @@ func (j *judge) judgeFacts() {
 func mergeFacts(list []flows.Fact) []*flows.Fact {
 	merged := make(map[flows.FactKey]*flows.Fact)
 	for _, x := range list {
-		key := x.FactKey
+		key := x.Cause()
 		switch x.Kind {
 		case flows.FactMissingServer, flows.FactReturnedServer:
 			key.Account, key.Client = "", x.Server
@@ -105,6 +107,10 @@ func mergeFacts(list []flows.Fact) []*flows.Fact {
 		if sum.Client != x.Client {
 			sum.Client = key.Client
 		}
+		if sum.Consumer != x.Consumer {
+			sum.Consumer = ""
+		}
+		sum.IsAtLeast = sum.IsAtLeast || x.IsAtLeast
 		if sum.Account != x.Account { // a leafnode of several accounts
 			sum.Account = ""
 		}
@@ -151,26 +157,6 @@ func countTimes(n uint64) string {
 		return "once"
 	}
 	return wording.Thousands(n) + " times"
-}
-
-func describeGivenUp(a *account, x *flows.Fact, c *candidate) {
-	c.Text = fmt.Sprintf("%s has given up %s at max_deliver.", nameConsumer(x), countMessages(x.Count))
-	c.Remedy = suggestExplain(x.Stream, x.Consumer)
-	c.explains = []thing{consumerThing(a.name, x.Stream, x.Consumer)}
-}
-
-func describeRemoved(a *account, x *flows.Fact, c *candidate) {
-	c.Text = fmt.Sprintf("The limit %s of %s has removed %s that the consumer %s had not had.",
-		wording.Text(x.Detail), summary.Name(x.Stream), countMessages(x.Count), summary.Name(x.Consumer))
-	c.Remedy = "Let the consumer catch up sooner, or raise the limit."
-	c.explains = []thing{consumerThing(a.name, x.Stream, x.Consumer)}
-}
-
-func describeReusedID(a *account, x *flows.Fact, c *candidate) {
-	c.Text = fmt.Sprintf("%s has discarded at least %s as duplicates that share only their Nats-Msg-Id with an earlier one.",
-		summary.Name(x.Stream), countMessages(x.Count))
-	c.Remedy = uniqueIDRemedy
-	c.explains = slices.Concat(thingsOf(a.listPublishers(x.Stream)...), clientsOf(a.listWorkers(x.Stream)))
 }
 
 func describeRefusedMessages(a *account, x *flows.Fact, c *candidate) {

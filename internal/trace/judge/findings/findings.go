@@ -1,8 +1,8 @@
 // Package findings decides what needs attention. Every tool shows its list, and judges nothing itself. [I-57]
 //
-// The rules propose candidates: facts.go from what the servers have refused, and consumers.go, requests.go and
-// senders.go from the flows. Each candidate says what it is a symptom of, and what it explains. Judge then folds the
-// symptoms under their causes.
+// The rules propose candidates: facts.go and losses.go from what the servers have refused or lost, and consumers.go,
+// requests.go and senders.go from the flows. Each candidate says what it is a symptom of, and what it explains. Judge
+// then folds the symptoms under their causes.
 package findings
 
 import (
@@ -77,6 +77,7 @@ func Judge(r *flows.Report, expected []Expectation, nameOf func(account string) 
 	j := &judge{Report: r, accounts: groupByAccount(r), numOfKind: make(map[kindInAccount]int)}
 	j.judgeFacts()
 	for _, a := range j.accounts {
+		j.judgeLosses(a)
 		for _, g := range a.groups {
 			j.judgeGroup(a, g)
 		}
@@ -97,7 +98,9 @@ func Judge(r *flows.Report, expected []Expectation, nameOf func(account string) 
 	j.foldSymptoms()
 	j.foldAlike(isExpected)
 	v := flows.Verdict{Findings: []flows.Finding{}}
-	for _, c := range j.listCauses() {
+	causes := j.listCauses()
+	j.noteOmissions(causes)
+	for _, c := range causes {
 		switch {
 		case c.isOver:
 		case isExpected(c):
@@ -135,6 +138,16 @@ func (j *judge) add(c *candidate) {
 	}
 	c.Since = flows.Earliest(c.Since, j.Until).UTC().Truncate(time.Second)
 	j.candidates = append(j.candidates, c)
+}
+
+// noteOmissions lets the last finding of a kind say so if add has left out others.
+func (j *judge) noteOmissions(causes []*candidate) {
+	for _, c := range slices.Backward(causes) {
+		if key := (kindInAccount{c.Account, c.Kind, c.isNew || c.isOver}); j.numOfKind[key] > maxOfKind && c.culprit == "" {
+			c.Text += " More findings of this kind are not listed."
+			j.numOfKind[key] = maxOfKind
+		}
+	}
 }
 
 func (c *candidate) root() *candidate {

@@ -78,7 +78,8 @@ func (v *Viewer) filterFacts(r *flows.Report) (isWithheld bool) {
 			request = "CONSUMER.INFO." + x.Stream + "." + x.Consumer
 		}
 		isDenial := x.Kind == flows.FactDeniedPublish || x.Kind == flows.FactDeniedSubscribe
-		if (x.Stream != "" && !v.mayRequest(x.Domain, request)) || (isDenial && asker.ShowUser(x.User) != x.User) {
+		isHidden := (x.Stream != "" && !v.mayRequest(x.Domain, request)) || (x.IsOfOthers() && !v.mayRequest(x.Domain, "STREAM.LIST"))
+		if isHidden || (isDenial && asker.ShowUser(x.User) != x.User) {
 			isWithheld = true
 			continue
 		}

@@ -1,0 +1,115 @@
+package findings
+
+// This file judges work that a stream had accepted, and that is lost.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/internal/base/shell"
+	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/flows"
+	"github.com/midge-nats/midge/internal/flows/summary"
+)
+
+const uniqueIDRemedy = "Give each message a Nats-Msg-Id of its own, and publish the discarded ones again."
+
+func countLost(x *flows.Fact) string {
+	if x.IsAtLeast {
+		return "at least " + countMessages(x.Count)
+	}
+	return countMessages(x.Count)
+}
+
+func describeGivenUp(a *account, x *flows.Fact, c *candidate) {
+	c.Text = fmt.Sprintf("%s has given up %s at max_deliver.", nameConsumer(x), countLost(x))
+	c.Remedy = suggestExplain(x.Stream, x.Consumer)
+	c.explains = []thing{consumerThing(a.name, x.Stream, x.Consumer)}
+}
+
+func describeRemoved(a *account, x *flows.Fact, c *candidate) {
+	who := "the consumer " + summary.Name(x.Consumer)
+	c.Remedy = "Let the consumer catch up sooner, or raise the limit."
+	c.explains = []thing{consumerThing(a.name, x.Stream, x.Consumer)}
+	if x.Consumer == "" {
+		who = "some of its consumers"
+		c.Remedy = "Let them catch up sooner, or raise the limit. " + suggestExplainStream(x.Stream)
+		c.explains = listLosers(a.listWorkers(x.Stream))
+	}
+	c.Text = fmt.Sprintf("The limit %s of %s has removed %s that %s had not had.", wording.Text(x.Detail), summary.Name(x.Stream), countLost(x), who)
+}
+
+func describeReusedID(a *account, x *flows.Fact, c *candidate) {
+	c.Text = fmt.Sprintf("%s has discarded at least %s as duplicates that share only their Nats-Msg-Id with an earlier one.",
+		summary.Name(x.Stream), countMessages(x.Count))
+	c.Remedy = uniqueIDRemedy
+	c.explains = slices.Concat(thingsOf(a.listPublishers(x.Stream)...), clientsOf(a.listWorkers(x.Stream)))
+}
+
+// describeOtherLosses describes a fact for which flows.FactKey.IsOfOthers holds.
+func describeOtherLosses(x *flows.Fact, c *candidate) {
+	c.weight, c.Remedy = 0, "midge explain --all-streams lists them."
+	switch x.Kind {
+	case flows.FactGivenUp:
+		c.Text = fmt.Sprintf("Other consumers have given up %s at max_deliver.", countLost(x))
+	case flows.FactRemoved:
+		c.Text = fmt.Sprintf("The limits of other streams have removed %s that a consumer had not had.", countLost(x))
+	default:
+		c.Text = fmt.Sprintf("Other streams have discarded at least %s as duplicates that share only their Nats-Msg-Id.", countMessages(x.Count))
+		c.Remedy = uniqueIDRemedy
+	}
+}
+
+// listLosers returns the consumers among some that have lost messages in the period.
+func listLosers(groups []*group) (list []thing) {
+	for _, g := range groups {
+		if g.total.Dropped > 0 {
+			list = append(list, thing(g.key))
+		}
+	}
+	return list
+}
+
+// judgeLosses judges what the consumers of an account have lost according to their flows. That is a finding only if
+// the fact with the cause is gone, because its server has restarted or an hour has passed.
+func (j *judge) judgeLosses(a *account) {
+	byStream := make(map[string][]*group)
+	for _, g := range a.groups {
+		if g.key.Role == flows.Consume && g.total.Dropped > 0 {
+			byStream[g.key.Stream] = append(byStream[g.key.Stream], g)
+		}
+	}
+	for stream, groups := range byStream {
+		if !a.hasLosses[stream] && !a.hasLosses[""] {
+			j.add(newLossCandidate(groups))
+		}
+	}
+}
+
+// newLossCandidate describes the consumer of a stream that has lost most.
+func newLossCandidate(groups []*group) *candidate {
+	g := slices.MaxFunc(groups, func(a, b *group) int {
+		return cmp.Or(cmp.Compare(a.total.Dropped, b.total.Dropped), cmp.Compare(b.key.Consumer, a.key.Consumer))
+	})
+	kind := flows.KindRemoved
+	if slices.ContainsFunc(g.flows, func(f *flows.Flow) bool { return f.Dropped > 0 && f.Client != flows.Other }) { // a worker has had it
+		kind = flows.KindGivenUp
+	}
+	c := g.newCandidate(kind, func(c *flows.Counts) flows.Ratio { return flows.NewRatio(c.Dropped, 0) })
+	c.Client, c.Since = "", time.Time{}
+	c.about, c.explains = nil, listLosers(groups)
+	c.weight = float64(g.total.Dropped)
+	c.Text = fmt.Sprintf("%s has lost %s to max_deliver or a limit of its stream", g.target(), countMessages(g.total.Dropped))
+	if len(groups) > 1 {
+		c.Text += fmt.Sprintf("; likewise %s", wording.CountThousands(uint64(len(groups)-1), "other consumer"))
+	}
+	c.Text += "."
+	c.Remedy = suggestExplainStream(g.key.Stream)
+	return c
+}
+
+func suggestExplainStream(stream string) string {
+	return wording.Escape(fmt.Sprintf("midge explain --stream %s says more.", shell.Quote(stream)))
+}
