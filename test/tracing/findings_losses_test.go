@@ -34,7 +34,7 @@ func storeMessages(t *testing.T, nc *nats.Conn, subject string, n int) {
 }
 
 func TestLimitIsOneFindingForAllConsumers(t *testing.T) {
-	for _, numConsumers := range []int{2, 100, 300} {
+	for _, numConsumers := range []int{2, 100, 300, 700} {
 		harness.Simulate(t, func(t *testing.T) {
 			nc := connectWithName(t, harness.StartEmbedded(t, storeConfig(t.TempDir())+flowsAccounts), "a", "shop")
 			var filters []string
@@ -97,6 +97,10 @@ func TestLossesBelongToTheirPeriod(t *testing.T) {
 		nc = connectWithName(t, harness.StartEmbedded(t, config), "a", "shop")
 		expect(0, 20*time.Minute, `A removed: S > c0 has lost 20 messages to max_deliver or a limit of its stream; likewise 1 other consumer\.`)
 		expect(2*time.Minute, 8*time.Minute, "")
+
+		storeMessages(t, nc, "S.x", 1)
+		time.Sleep(flows.Step)
+		expect(0, time.Hour, `A removed: S > c0 has lost 21 messages .*\nA removed: The limit max_msgs of S has removed 1 message .*`)
 	})
 }
 
@@ -112,5 +116,17 @@ func TestListThatIsCutSaysSo(t *testing.T) {
 		storeMessages(t, nc, "S.x", 1)
 		time.Sleep(time.Minute)
 		expectOpenFindings(t, nc, "with 120 stuck consumers", `(A stuck: .*\n){99}A stuck: .* More findings of this kind are not listed\.`)
+	})
+}
+
+func TestNothingIsLostBeforeTheStartTime(t *testing.T) {
+	harness.Simulate(t, func(t *testing.T) {
+		nc := connectWithName(t, harness.StartEmbedded(t, storeConfig(t.TempDir())+flowsAccounts), "a", "shop")
+		declareSmallStream(t, nc, "S")
+		config := jetstream.ConsumerConfig{Durable: "c", DeliverPolicy: jetstream.DeliverByStartTimePolicy, OptStartTime: new(time.Now().Add(time.Hour))}
+		testutil.Must(testutil.Must(jetstream.New(nc)).CreateConsumer(t.Context(), "S", config))
+		storeMessages(t, nc, "S.x", 30)
+		time.Sleep(flows.Step)
+		expectOpenFindings(t, nc, "before its start", "")
 	})
 }

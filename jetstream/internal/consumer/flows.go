@@ -59,8 +59,12 @@ func (c *Consumer) withdrawFilters() {
 	c.filterSubs = nil
 }
 
-// NeedsEachMessage reports whether it is a loss if c misses a message. Nobody relies on a temporary reader getting all.
-func (c *Consumer) NeedsEachMessage() bool { return c.cfg.Durable != "" && c.isInFlows() }
+// NeedsEachMessage reports whether it is a loss if c misses a message. Nobody relies on a temporary reader getting all,
+// nor on what comes before a consumer's start time.
+func (c *Consumer) NeedsEachMessage() bool {
+	startsLater := c.cfg.OptStartTime != nil && c.cfg.OptStartTime.After(c.now())
+	return c.cfg.Durable != "" && c.isInFlows() && !startsLater
+}
 
 // CountRemovedUnread counts messages that a limit has removed before their delivery.
 func (c *Consumer) CountRemovedUnread(n uint64) { c.countInFlow(nil, flows.Counts{Dropped: n}) }

@@ -15,13 +15,13 @@ import (
 
 // account has the flows of one account.
 type account struct {
-	name      string
-	groups    []*group
-	byKey     map[thing]*group
-	byClient  map[string][]*group
-	streams   map[string][]string // the subjects of each
-	backlogs  map[thing]*flows.Fact
-	hasLosses map[string]bool // the streams with a fact about a consumer's loss; see also flows.FactKey.IsOfOthers
+	name     string
+	groups   []*group
+	byKey    map[thing]*group
+	byClient map[string][]*group
+	streams  map[string][]string // the subjects of each
+	backlogs map[thing]*flows.Fact
+	numLost  map[string]uint64 // by stream, according to the facts; see also flows.FactKey.IsOfOthers
 }
 
 // group holds the flows that do one job: the senders on a subject, a queue group, the subscribers of one name, or the
@@ -39,7 +39,7 @@ func groupByAccount(r *flows.Report) map[string]*account {
 		if accounts[name] == nil {
 			accounts[name] = &account{
 				name: name, byKey: make(map[thing]*group), byClient: make(map[string][]*group),
-				streams: make(map[string][]string), backlogs: make(map[thing]*flows.Fact), hasLosses: make(map[string]bool),
+				streams: make(map[string][]string), backlogs: make(map[thing]*flows.Fact), numLost: make(map[string]uint64),
 			}
 		}
 		return accounts[name]
@@ -57,7 +57,7 @@ func groupByAccount(r *flows.Report) map[string]*account {
 			a.backlogs[consumerThing(x.Account, x.Stream, x.Consumer)] = x
 		}
 		if x.Kind == flows.FactGivenUp || x.Kind == flows.FactRemoved {
-			a.hasLosses[x.Stream] = true
+			a.numLost[x.Stream] += x.Count
 		}
 	}
 	for _, p := range r.Paths {

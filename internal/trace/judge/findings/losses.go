@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/shell"
@@ -73,7 +74,7 @@ func listLosers(groups []*group) (list []thing) {
 }
 
 // judgeLosses judges what the consumers of an account have lost according to their flows. That is a finding only if
-// the fact with the cause is gone, because its server has restarted or an hour has passed.
+// the facts with the causes have less, because a server has restarted or an hour has passed.
 func (j *judge) judgeLosses(a *account) {
 	byStream := make(map[string][]*group)
 	for _, g := range a.groups {
@@ -81,16 +82,36 @@ func (j *judge) judgeLosses(a *account) {
 			byStream[g.key.Stream] = append(byStream[g.key.Stream], g)
 		}
 	}
+	hasUnnamed := len(byStream[flows.Other]) > 0
+	delete(byStream, flows.Other)
 	for stream, groups := range byStream {
-		if !a.hasLosses[stream] && !a.hasLosses[""] {
-			j.add(newLossCandidate(groups))
+		known := a.numLost[stream] + a.numLost[""]
+		// The flow of several consumers counts a removed message for each.
+		isUnexplained := func(g *group) bool { return g.total.Dropped > known && (known == 0 || isOneConsumer(g)) }
+		if slices.ContainsFunc(groups, isUnexplained) {
+			j.add(newLossCandidate(groups, hasUnnamed))
 		}
+	}
+	if hasUnnamed && len(a.numLost) == 0 && !j.Restricted {
+		j.add(&candidate{Finding: flows.Finding{
+			Account: a.name, Kind: flows.KindRemoved, Remedy: "midge explain --all-streams lists them.",
+			Text: "Some consumers have lost messages to max_deliver or a limit, but are too many for the flows to name.",
+		}})
 	}
 }
 
-// newLossCandidate describes the consumer of a stream that has lost most.
-func newLossCandidate(groups []*group) *candidate {
-	g := slices.MaxFunc(groups, func(a, b *group) int {
+func isOneConsumer(g *group) bool {
+	return g.key.Consumer != flows.Other && !strings.Contains(g.key.Consumer, "*")
+}
+
+// newLossCandidate describes the consumer of a stream that has lost most. hasUnnamed is set if the flows lack some.
+func newLossCandidate(groups []*group, hasUnnamed bool) *candidate {
+	hasUnnamed = hasUnnamed || slices.ContainsFunc(groups, func(g *group) bool { return !isOneConsumer(g) })
+	named := slices.DeleteFunc(slices.Clone(groups), func(g *group) bool { return !isOneConsumer(g) })
+	if len(named) == 0 {
+		named = groups
+	}
+	g := slices.MaxFunc(named, func(a, b *group) int {
 		return cmp.Or(cmp.Compare(a.total.Dropped, b.total.Dropped), cmp.Compare(b.key.Consumer, a.key.Consumer))
 	})
 	kind := flows.KindRemoved
@@ -102,8 +123,11 @@ func newLossCandidate(groups []*group) *candidate {
 	c.about, c.explains = nil, listLosers(groups)
 	c.weight = float64(g.total.Dropped)
 	c.Text = fmt.Sprintf("%s has lost %s to max_deliver or a limit of its stream", g.target(), countMessages(g.total.Dropped))
-	if len(groups) > 1 {
-		c.Text += fmt.Sprintf("; likewise %s", wording.CountThousands(uint64(len(groups)-1), "other consumer"))
+	others := wording.CountThousands(uint64(len(groups)-1), "other consumer")
+	if len(groups) > 1 && hasUnnamed {
+		c.Text += "; likewise at least " + others
+	} else if len(groups) > 1 {
+		c.Text += "; likewise " + others
 	}
 	c.Text += "."
 	c.Remedy = suggestExplainStream(g.key.Stream)
