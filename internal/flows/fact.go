@@ -112,7 +112,7 @@ func (k FactKey) Cause() FactKey {
 	return k
 }
 
-// IsIn reports whether x is known to have happened in the period of a normalized query.
+// IsIn reports whether f is known to have happened in the period of a normalized query.
 func (f *Fact) IsIn(q *Query) bool {
 	isWithin := func(t time.Time) bool { return !t.Before(q.Since) && t.Before(q.Until) }
 	if f.Kind.IsLoss() { // it may have paused for long

@@ -38,7 +38,7 @@ type Query struct {
 	IsFolded bool `json:"folded,omitempty"`
 	// Findings asks for those that were open in the period. Without Since and Until, that is OpenPeriod.
 	Findings bool `json:"findings,omitempty"`
-	// IsOpen is set by Normalize for that last case, in which work that was lost earlier counts too.
+	// IsOpen is set by Normalize if the period has no Until. All that is open now counts then, also earlier losses.
 	IsOpen bool `json:"open,omitempty"`
 }
 
@@ -56,8 +56,9 @@ func StepAt(age time.Duration) time.Duration {
 
 // Normalize fills in the defaults, and widens the period to whole steps.
 func (q *Query) Normalize(now time.Time) error {
-	if q.Findings && q.Since.IsZero() && q.Until.IsZero() {
-		q.Since, q.IsOpen = now.Add(-OpenPeriod), true
+	q.IsOpen = q.IsOpen || (q.Findings && q.Until.IsZero())
+	if q.IsOpen && q.Since.IsZero() {
+		q.Since = now.Add(-OpenPeriod)
 	}
 	if q.Until.IsZero() || q.Until.After(now) {
 		q.Until = now.Add(time.Nanosecond) // so that a step that begins at this moment counts

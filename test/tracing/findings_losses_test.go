@@ -92,6 +92,9 @@ func TestLossesBelongToTheirPeriod(t *testing.T) {
 		expect(0, 20*time.Minute, cause)
 		expect(2*time.Minute, 8*time.Minute, "")
 		expect(15*time.Minute, 20*time.Minute, "")
+		if r := askFlows(t, nc, flows.Query{Findings: true, Since: began.Add(15 * time.Minute)}); len(r.Findings) != 1 {
+			t.Errorf("a period without an end lacks the finding that is open: %+v", r.Findings)
+		}
 
 		srv.Stop(t)
 		nc = connectWithName(t, harness.StartEmbedded(t, config), "a", "shop")
