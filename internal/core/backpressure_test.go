@@ -353,8 +353,8 @@ func TestRetriedWrites(t *testing.T) {
 		m.sock.blockWritesAfter(0)
 		began := time.Now()
 		b.join(KindClient, "").pub("a", "slowly")
-		for range 3 {
-			advanceClock(2 * time.Second)
+		for _, pause := range []time.Duration{2 * time.Second, 2 * time.Second, 3 * time.Second} {
+			advanceClock(pause) // not to a deadline, at which the read could count before it or after it
 			m.sock.blockWritesAfter(4)
 		}
 		if got := m.closeReasonText(); got != "Slow Consumer (Write Deadline)" || time.Since(began) != 12*time.Second {
