@@ -98,12 +98,12 @@ func TestLossesBelongToTheirPeriod(t *testing.T) {
 
 		srv.Stop(t)
 		nc = connectWithName(t, harness.StartEmbedded(t, config), "a", "shop")
-		expect(0, 20*time.Minute, `A removed: S > c0 has lost 20 messages to max_deliver or a limit of its stream; likewise 1 other consumer\.`)
+		expect(0, 20*time.Minute, `A removed: S > c0 has lost at least 20 messages to max_deliver or a limit of its stream; likewise 1 other consumer\.`)
 		expect(2*time.Minute, 8*time.Minute, "")
 
 		storeMessages(t, nc, "S.x", 1)
 		time.Sleep(flows.Step)
-		expect(0, time.Hour, `A removed: S > c0 has lost 21 messages .*\nA removed: The limit max_msgs of S has removed 1 message .*`)
+		expect(0, time.Hour, `A removed: S > c0 has lost at least 21 messages .* That includes: The limit max_msgs of S has removed 1 message .*`)
 	})
 }
 

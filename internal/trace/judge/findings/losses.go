@@ -89,7 +89,7 @@ func (j *judge) judgeLosses(a *account) {
 		// The flow of several consumers counts a removed message for each.
 		isUnexplained := func(g *group) bool { return g.total.Dropped > known && (known == 0 || isOneConsumer(g)) }
 		if slices.ContainsFunc(groups, isUnexplained) {
-			j.add(newLossCandidate(groups, hasUnnamed))
+			j.addWithKnownPart(newLossCandidate(groups, hasUnnamed))
 		}
 	}
 	if hasUnnamed && len(a.numLost) == 0 && !j.Restricted {
@@ -98,6 +98,19 @@ func (j *judge) judgeLosses(a *account) {
 			Text: "Some consumers have lost messages to max_deliver or a limit, but are too many for the flows to name.",
 		}})
 	}
+}
+
+// addWithKnownPart adds a loss according to the flows. It takes the place of the facts about a part of that loss.
+func (j *judge) addWithKnownPart(c *candidate) {
+	j.candidates = slices.DeleteFunc(j.candidates, func(part *candidate) bool {
+		isPart := part.Account == c.Account && part.Stream == c.Stream && part.Kind == c.Kind && (c.Kind == flows.KindRemoved || part.Consumer == c.Consumer)
+		if isPart {
+			c.Text += " That includes: " + part.Text
+			c.Remedy, c.explains = part.Remedy, append(c.explains, part.explains...)
+		}
+		return isPart
+	})
+	j.add(c)
 }
 
 func isOneConsumer(g *group) bool {
@@ -122,7 +135,7 @@ func newLossCandidate(groups []*group, hasUnnamed bool) *candidate {
 	c.Client, c.Since = "", time.Time{}
 	c.about, c.explains = nil, listLosers(groups)
 	c.weight = float64(g.total.Dropped)
-	c.Text = fmt.Sprintf("%s has lost %s to max_deliver or a limit of its stream", g.target(), countMessages(g.total.Dropped))
+	c.Text = fmt.Sprintf("%s has lost at least %s to max_deliver or a limit of its stream", g.target(), countMessages(g.total.Dropped))
 	others := wording.CountThousands(uint64(len(groups)-1), "other consumer")
 	if len(groups) > 1 && hasUnnamed {
 		c.Text += "; likewise at least " + others
