@@ -32,10 +32,9 @@ func TestPayloadIsHeldOnceUntilLastReceiverEnds(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := newBench(t)
 				var others []*benchConn
-				for i := range 20 {
+				for range 20 {
 					m := b.joinStalled("a")
 					m.SetLimits(defaultMaxPending, time.Second, 0)
-					m.sock.blockWritesAfter(i * 70_001)
 					others = append(others, m)
 				}
 				last, publisher := b.joinStalled("a"), b.join(KindClient, "")
@@ -43,9 +42,14 @@ func TestPayloadIsHeldOnceUntilLastReceiverEnds(t *testing.T) {
 				publisher.pub("a", first)
 				publisher.pub("a", second)
 				synctest.Wait()
-				if used := outboundBudget.Used(); used < 2_000_000 || used > 5_000_000 {
+				if used := outboundBudget.Used(); used < 2_000_000 || used > 4_000_000 {
 					t.Errorf("%d bytes are charged for 2 MB", used)
 				}
+				// From here on, each writer is charged for a chunk whose size depends on when it runs.
+				for i, m := range others {
+					m.sock.blockWritesAfter(i * 70_001)
+				}
+				synctest.Wait()
 				for _, m := range others {
 					end(m)
 				}
