@@ -20,7 +20,7 @@ import (
 
 // The limits of the requests that explain consumers. [I-3]
 const (
-	maxExplainedPending = 20  // unacknowledged messages in one response
+	maxExplainedPending = 20  // unacknowledged messages in one response, and failed ones
 	maxExplainedText    = 256 // bytes of a message's subject or id
 	maxExplainBytes     = 512 << 10
 	// explainHeadBytes is set aside for the members of a page other than its entries.
@@ -137,6 +137,7 @@ func buildExplanation(s *stream.Stream, name string, asker disclosure.Asker) (*a
 			err = errNotExecuted
 		case c != nil:
 			facts, x.Pending = s.ConsumerFacts(c, asker), c.OldestPending(maxExplainedPending, asker)
+			x.OldestFailed = c.ListFailed(0, maxExplainedPending)
 			streamFacts, sourceFacts = s.Facts(asker), s.SourceFacts()
 			if facts.IsFilterIdle() {
 				facts.Unmatched = c.CountUnmatched()
@@ -159,10 +160,18 @@ func buildExplanation(s *stream.Stream, name string, asker disclosure.Asker) (*a
 		}
 		addMessageFacts(s, facts)
 	}
+	var rec store.Record
+	defer rec.Release()
+	for i := range x.OldestFailed {
+		if m := &x.OldestFailed[i]; s.Messages.Load(m.Seq, &rec) == nil {
+			describeFailed(m, &rec, asker.SeesContent(), 2*maxExplainedText)
+		}
+	}
 	x.ConsumerSummary, x.Time = diagnosis.Diagnose(facts), facts.Now
 	x.Notes = slices.Concat(x.Notes, diagnosis.NoteSources(diagnoseSources(s, sourceFacts, asker)), diagnosis.NoteStream(streamFacts, asker.SeesContent()))
 	// Clients ask for a permit only if something is left out.
-	x.Redacted = !asker.SeesContent() && (len(x.Pending) > 0 || x.Diagnosis.Redacted || facts.NamesMessages(x.Cause) || api.HasRedaction(x.Notes))
+	hasMessages := len(x.Pending)+len(x.OldestFailed) > 0
+	x.Redacted = !asker.SeesContent() && (hasMessages || x.Diagnosis.Redacted || facts.NamesMessages(x.Cause) || api.HasRedaction(x.Notes))
 	return x, nil
 }
 

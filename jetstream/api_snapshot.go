@@ -78,6 +78,9 @@ func (r *request) awaitResponseAtProxy() {
 // stream's goroutine.
 func copyConsumerForBackup(c *consumer.Consumer) backup.Consumer {
 	m, st := c.Meta(), c.State().Clone()
+	if !c.HasStoredMarks() {
+		st.Marks = c.Marks().Clone()
+	}
 	return backup.Consumer{Name: m.Name, Created: m.Created, StartSeq: m.Start, ResumeSeq: m.Resume, Config: m.Config, State: &st}
 }
 

@@ -70,6 +70,12 @@ const describeMethod = "describe"
 // clustered reports whether this server has joined a JetStream cluster. Start joins the cluster if one is configured.
 func (e *Engine) clustered() bool { return e.cluster.Load() != nil }
 
+// mayStoreMarks reports whether every server that may get a stream of this one can read the marks of consumers.
+func (e *Engine) mayStoreMarks() bool {
+	ce := e.cluster.Load()
+	return !e.isClusterConfigured() || (ce != nil && ce.node.State().AllReadMarks)
+}
+
 // isMetaBootstrapped reports whether this server is clustered, and its meta group has been bootstrapped.
 func (e *Engine) isMetaBootstrapped() bool {
 	ce := e.cluster.Load()

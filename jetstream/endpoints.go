@@ -106,6 +106,8 @@ var endpoints = []endpoint{
 	},
 	{pattern: "STREAM.EXPLAIN.*.*", typ: "consumer_explain", handler: handle(explainConsumer), streamToken: 2, isInfo: true},
 	{pattern: "STREAM.EXPLAIN.*", typ: "stream_explain", handler: handle(explainStream), streamToken: 2, isInfo: true},
+	{pattern: "CONSUMER.FAILED.*.*", typ: "consumer_failed", handler: handle(listFailed), streamToken: 2, isInfo: true},
+	{pattern: "CONSUMER.RETRY.*.*", typ: "consumer_retry", handler: handle(retryFailed), streamToken: 2, effect: changesInTurn},
 	{pattern: "CONSUMER.NAMES.*", typ: "consumer_names", handler: handle(consumerNames), streamToken: 2, isInfo: true},
 	{pattern: "CONSUMER.LIST.*", typ: "consumer_list", handler: handle(consumerList), streamToken: 2, isInfo: true},
 

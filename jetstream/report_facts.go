@@ -119,6 +119,9 @@ func (acc *account) listLeaderFacts(s *stream.Stream) (list []flows.Fact) {
 			if x := diagnosis.DescribeBacklog(f); x.Backlog != nil {
 				add(flows.FactBacklog, f.Consumer, x)
 			}
+			if x := diagnosis.DescribeGivenUp(f); x.Count > 0 {
+				add(flows.FactGivenUp, f.Consumer, x)
+			}
 			return true
 		})
 	}

@@ -101,6 +101,9 @@ type Life struct {
 	// is set for a LifeCopy if the mirror or source is only known to be past the message, which it may have discarded.
 	// It is set for the LifeDeliver of a followed message if ack_policy is none, unless the consumer is an ordered one.
 	Implied bool `json:"implied,omitempty"`
+	// IsLast is set for a LifeCopy if the other stream has no consumer, and for a LifeRepublish if no stream of the
+	// account can store the message. No further work follows from either.
+	IsLast bool `json:"last,omitempty"`
 	// Delay is the time for which a LifeNak has postponed the next delivery.
 	Delay time.Duration `json:"delay,omitempty"`
 

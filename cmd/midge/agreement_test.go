@@ -41,16 +41,24 @@ const (
 // A tool may say that it does not know, but nothing that the test's own record denies. So no two tools differ. Without
 // a fault they also have to know. [D-44] [I-1]
 func TestToolsAgreeWithTheRecord(t *testing.T) {
+	forEachWorld(t, 6, func(w *agreementWorld) {
+		w.createStreams()
+		(&toolCheck{agreementWorld: w}).run()
+	})
+}
+
+// forEachWorld runs a scenario on new servers for each seed.
+func forEachWorld(t *testing.T, numSeeds int, scenario func(*agreementWorld)) {
 	// The commands ask for signals. The goroutine that passes them on must not begin in a bubble.
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt)
 	signal.Stop(signals)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // a second thread would mostly look for work
-	from, to := testutil.SeedRange(6)
+	from, to := testutil.SeedRange(numSeeds)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			collector := newSpanCollector(t)
-			test.Synctest(t, func(t *testing.T) { (&toolCheck{agreementWorld: startAgreementWorld(t, seed, collector)}).run() })
+			test.Synctest(t, func(t *testing.T) { scenario(startAgreementWorld(t, seed, collector)) })
 		})
 	}
 }

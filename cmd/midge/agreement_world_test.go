@@ -106,7 +106,6 @@ func startAgreementWorld(t *testing.T, seed uint64, collector *spanCollector) *a
 	}
 	starting.Wait()
 	w.awaitHealth()
-	w.createStreams()
 	return w
 }
 

@@ -22,14 +22,10 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/show/finder"
 	"github.com/midge-nats/midge/jetstream/api"
 )
-
-// findProgressInterval is how often a running search reports its progress.
-const findProgressInterval = time.Second
 
 // defaultFindTimeout is how long a search waits for each response.
 const defaultFindTimeout = 5 * time.Second
@@ -228,23 +224,19 @@ func (p *program) find(f *findFlags) error {
 
 // runWithProgress runs a search, and reports on stderr how far it has come if it takes long. [I-20]
 func (p *program) runWithProgress(ctx context.Context, search *finder.Search) *finder.Result {
-	file, _ := p.stderr.(*os.File)
-	format, end := "%s\n", ""
-	if file != nil && logging.IsTerminal(file) {
-		format, end = "\r\x1b[K%s", "\r\x1b[K"
-	}
+	line := p.newProgressLine()
+	defer line.end()
 	done := make(chan *finder.Result, 1)
 	var g group.Group
 	defer g.Wait()
 	g.Go("find", func() { done <- search.Run(ctx) })
-	tick := time.NewTicker(findProgressInterval)
+	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case now := <-tick.C:
-			fmt.Fprintf(p.stderr, format, finder.FormatProgress(search.Progress(), now))
+			line.show(finder.FormatProgress(search.Progress(), now))
 		case result := <-done:
-			fmt.Fprint(p.stderr, end)
 			return result
 		}
 	}

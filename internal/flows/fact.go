@@ -12,8 +12,8 @@ type FactKind string
 
 // The kinds of facts. They are sent to other servers.
 const (
-	FactGivenUp         FactKind = "given_up"
-	FactRemoved         FactKind = "removed" // Detail is the limit, and Consumer is empty if several have lost messages
+	FactGivenUp         FactKind = "given_up" // and neither repaired nor dismissed
+	FactRemoved         FactKind = "removed"  // Detail is the limit, and Consumer is empty if several have lost messages
 	FactReusedID        FactKind = "reused_id"
 	FactRefusedMessage  FactKind = "refused_message" // by a limit of Stream
 	FactRefusedRequest  FactKind = "refused_request" // for a stream or consumer, by a limit; Detail is the error

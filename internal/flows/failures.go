@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Failures tells apart what has gone wrong in a flow. All but Duplicates are in Counts.Errors too.
+// Failures tells apart what has gone wrong in a flow. All but Duplicates and GivenUp are in Counts.Errors too.
 type Failures struct {
 	NoResponders uint64 // requests that reached nobody
 	TimedOut     uint64 // requests without a response, or deliveries without an acknowledgement
@@ -15,13 +15,14 @@ type Failures struct {
 	Naks         uint64
 	Terminated   uint64
 	Duplicates   uint64 // publishes that a stream has acknowledged as duplicates
+	GivenUp      uint64 // the part of Counts.Dropped that has reached max_deliver
 
 	// The code of one of the Rejected and of the Failed, or 0 if none had one.
 	RejectedCode, FailedCode uint16
 }
 
-func (f *Failures) counters() [7]*uint64 {
-	return [...]*uint64{&f.NoResponders, &f.TimedOut, &f.Rejected, &f.Failed, &f.Naks, &f.Terminated, &f.Duplicates}
+func (f *Failures) counters() [8]*uint64 {
+	return [...]*uint64{&f.NoResponders, &f.TimedOut, &f.Rejected, &f.Failed, &f.Naks, &f.Terminated, &f.Duplicates, &f.GivenUp}
 }
 
 func (f *Failures) add(other *Failures) {

@@ -17,7 +17,8 @@ type Report struct {
 
 	// A query for findings gets the Facts and the Past of each flow from each server. Its own replaces them by
 	// the Verdict.
-	Facts []Fact `json:"-"`
+	Facts  []Fact `json:"-"`
+	IsOpen bool   `json:"-"` // as in the Query; only the server that judges sets it
 	Verdict
 
 	Servers    []string `json:"servers"`               // those whose clients are counted

@@ -74,7 +74,7 @@ func newFullReport() *Report {
 		Interest: []Interest{NewInterest("B", "a.*", "q"), {Stream: "S", Messages: 2}},
 	})
 	failing := newInstanceFlow("failing", 4, time.Second)
-	failing.Failures = Failures{1, 2, 3, 4, 5, 6, 7, 404, 503}
+	failing.Failures = Failures{1, 2, 3, 4, 5, 6, 7, 8, 404, 503}
 	failing.Instances[0].Failures = Failures{Failed: 4, FailedCode: 503}
 	failing.Past = &Past{
 		Usual: Counts{Messages: 60, Waited: Histogram{3, []uint64{1}}, Failures: Failures{Naks: 2}},

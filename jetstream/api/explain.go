@@ -121,6 +121,8 @@ type ConsumerSummary struct {
 	CauseOffset   int    `json:"cause_offset,omitempty"`
 	NumPending    uint64 `json:"num_pending"`     // messages that wait for their first delivery
 	NumAckPending int    `json:"num_ack_pending"` // delivered messages that are not acknowledged
+	// Failed is left out if the consumer's server keeps no list of failed messages. [J-184]
+	Failed *FailedCounts `json:"failed,omitempty"`
 	// Unknown lists the causes that could not be checked, and UnknownReason says why. [I-12] [I-13]
 	Unknown       []Cause `json:"unknown,omitempty"`
 	UnknownReason string  `json:"unknown_reason,omitempty"`
@@ -149,12 +151,13 @@ func (m PendingMessage) MarshalJSON() ([]byte, error) {
 	}{plain(m), m.ID})
 }
 
-// ConsumerExplanation is the diagnosis of a consumer, with its oldest unacknowledged messages.
+// ConsumerExplanation is the diagnosis of a consumer, with its oldest unacknowledged and failed messages.
 type ConsumerExplanation struct {
 	ConsumerSummary
 	Disclosure
-	Pending []PendingMessage `json:"pending"`
-	Time    time.Time        `json:"time"` // by the server's clock
+	Pending      []PendingMessage `json:"pending"`
+	OldestFailed []FailedMessage  `json:"oldest_failed,omitempty"`
+	Time         time.Time        `json:"time"` // by the server's clock
 }
 
 // ConsumerExplainResponse is the response to STREAM.EXPLAIN.<stream>.<consumer>, whose request has no body.

@@ -107,8 +107,6 @@ type FoundMessage struct {
 	Traceparent string `json:"traceparent,omitempty"`
 	// TraceID takes its place for a removed message that was found by an id or sequence, if the stream remembers it.
 	TraceID string `json:"trace_id,omitempty"`
-	// TraceIDForgotten is set if a removed message may have had a trace id that the stream no longer knows.
-	TraceIDForgotten bool `json:"trace_id_forgotten,omitempty"`
 	// Schedule is set if the message is a schedule that has yet to fire. It needs a permit.
 	Schedule bool `json:"schedule,omitempty"`
 	// Truncated is set if the end of Subject or ID was cut off, so that the response fits.
@@ -134,6 +132,8 @@ type FoundMessage struct {
 	Abandoned bool `json:"abandoned,omitempty"`
 	// LeftAt is when a consumer was deleted that may have left the message. The history of that time tells if it has.
 	LeftAt time.Time `json:"left_at,omitzero"`
+	// CopiedElsewhere is set if a mirror or source in another account or domain is to get the message.
+	CopiedElsewhere bool `json:"copied_elsewhere,omitempty"`
 	// ConsumersRedacted is set if consumers with a filter are left out, because the request had no permit. [I-3]
 	ConsumersRedacted bool `json:"consumers_redacted,omitempty"`
 }

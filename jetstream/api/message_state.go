@@ -96,9 +96,15 @@ type ConsumerMessageState struct {
 	// Missed is set if the stream removed the message before the consumer was done with it. The consumer will not
 	// deliver it.
 	Missed bool `json:"missed,omitempty"`
-	// Uncertain qualifies Missed: the message's subject is no longer known, so it may not have been meant for the
-	// consumer.
+	// Uncertain qualifies Missed and StateAcknowledged: the message may not have been meant for the consumer, as a rule
+	// because its subject is no longer known.
 	Uncertain bool `json:"uncertain,omitempty"`
+	// MayBeRedelivered is set for an acknowledged message whose Attempts are forgotten, if it may have had several.
+	MayBeRedelivered bool `json:"may_be_redelivered,omitempty"`
+	// Retrying is set for a failed message that waits to be delivered again, or has been and is unacknowledged.
+	Retrying bool `json:"retrying,omitempty"`
+	// Dismissed qualifies StateTerminated: the message was given up or terminated, and then taken off the failed ones.
+	Dismissed bool `json:"dismissed,omitempty"`
 	// Skipped qualifies StateBeforeStart: the consumer was moved past the message, which may have been meant for it.
 	Skipped bool `json:"skipped,omitempty"`
 	// Implied is set if a message counts as acknowledged even if no client has received it, because the ack policy is

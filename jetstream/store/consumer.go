@@ -1,6 +1,8 @@
 package store
 
 import (
+	"bytes"
+	"cmp"
 	"maps"
 	"slices"
 	"sort"
@@ -31,7 +33,8 @@ type Pending struct {
 //
 // Pending messages are kept in a sorted slice, since they are delivered in stream order. Nearly all
 // acknowledgements are for the front of the slice, where they need no search and their slots are freed
-// immediately. Invariant: every pending stream sequence is above AckFloor.Stream and not above Delivered.Stream.
+// immediately. Invariant: no pending stream sequence is above Delivered.Stream, and only that of a retried message may
+// be at or below AckFloor.Stream.
 type ConsumerState struct {
 	Delivered SeqPair
 	AckFloor  SeqPair
@@ -42,6 +45,8 @@ type ConsumerState struct {
 	// Their own times do not tell, because a delay puts them in the future. It is the Time of the last Delivery that
 	// has raised Delivered.Consumer or had no StreamSeq. It is only a hint: Clone, Equal and AppendState leave it out.
 	ClockReading int64
+	// Marks is nil in a state of store format 9 or earlier.
+	Marks *Marks
 
 	pending    []Pending // sorted by StreamSeq; an entry whose ConsumerSeq is 0 has been acknowledged
 	storage    []Pending // empty; the start of the array in which pending moves on, if makeRoom has allocated that
@@ -130,7 +135,7 @@ func (s *ConsumerState) Deliver(d Delivery, noAck bool) {
 		s.pending[i].Time = d.Time
 		return
 	}
-	if d.StreamSeq <= s.AckFloor.Stream {
+	if d.StreamSeq <= s.AckFloor.Stream && (s.Marks == nil || !s.Marks.Find(d.StreamSeq).IsRetried) {
 		return // the message was acknowledged while the redelivery was in flight
 	}
 	p := Pending{StreamSeq: d.StreamSeq, ConsumerSeq: max(d.ConsumerSeq, 1), Time: d.Time}
@@ -251,6 +256,9 @@ func (s *ConsumerState) Clamp(lastSeq uint64) bool {
 		}
 	}
 	maps.DeleteFunc(s.Redelivered, func(seq, _ uint64) bool { return seq > lastSeq })
+	if s.Marks != nil {
+		s.Marks.clamp(lastSeq)
+	}
 	s.Delivered.Stream = lastSeq
 	s.AckFloor.Stream = min(s.AckFloor.Stream, lastSeq)
 	s.pending = slices.DeleteFunc(s.pending, func(p Pending) bool { return p.StreamSeq > lastSeq })
@@ -261,6 +269,7 @@ func (s *ConsumerState) Clamp(lastSeq uint64) bool {
 // Clone returns an independent copy.
 func (s *ConsumerState) Clone() ConsumerState {
 	c := ConsumerState{Delivered: s.Delivered, AckFloor: s.AckFloor, Redelivered: maps.Clone(s.Redelivered), numPending: s.numPending}
+	c.Marks = s.Marks.Clone()
 	for _, p := range s.pending {
 		if p.ConsumerSeq != 0 {
 			c.pending = append(c.pending, p)
@@ -269,8 +278,14 @@ func (s *ConsumerState) Clone() ConsumerState {
 	return c
 }
 
+// Reset replaces the state with a copy of n. It keeps its Marks if n has none.
+func (s *ConsumerState) Reset(n ConsumerState) {
+	marks := s.Marks
+	*s = n.Clone()
+	s.Marks = cmp.Or(s.Marks, marks)
+}
+
 // Equal reports whether two states are the same.
 func (s *ConsumerState) Equal(o *ConsumerState) bool {
-	return s.Delivered == o.Delivered && s.AckFloor == o.AckFloor && maps.Equal(s.Redelivered, o.Redelivered) &&
-		slices.Equal(s.Clone().pending, o.Clone().pending)
+	return bytes.Equal(s.AppendState(nil), o.AppendState(nil))
 }

@@ -1,6 +1,8 @@
 package store
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"maps"
@@ -18,6 +20,7 @@ import (
 //	ack all  | 4 | stream seq |
 //	give up  | 5 | stream seq | keep 0/1 |
 //	reset    | 6 | whole state, see AppendState |
+//	mark     | 7 | see marks_codec.go |
 type ConsumerOp byte
 
 // The kinds of changes to a consumer's state. ConsumerGiveUp means that a message has reached max_deliver.
@@ -28,7 +31,12 @@ const (
 	ConsumerAckAll
 	ConsumerGiveUp
 	ConsumerReset
+	ConsumerMark
 )
+
+// markedStatePrefix begins a state that has Marks. It is a uvarint that is longer than it need be, so no other state
+// begins like that.
+const markedStatePrefix = "\x80\x00"
 
 var errMalformedConsumerState = errors.New("consumer state is malformed")
 
@@ -77,14 +85,17 @@ func (s *ConsumerState) AppendGiveUp(b []byte, streamSeq uint64, keep bool) ([]b
 
 // AppendReset replaces the state with n and appends the encoding of the reset to b.
 func (s *ConsumerState) AppendReset(b []byte, n ConsumerState) []byte {
-	*s = n.Clone()
-	return s.AppendState(append(b, byte(ConsumerReset)))
+	s.Reset(n)
+	return n.AppendState(append(b, byte(ConsumerReset)))
 }
 
 // AppendState appends the encoding of the whole state to b. Six uvarints hold Delivered, AckFloor and the lengths of
 // two lists, which follow: the pending messages and the redelivery counts. Both lists are sorted by stream sequence,
-// and their sequences and times are encoded as differences from the previous entry.
+// and their sequences and times are encoded as differences from the previous entry. Marks come before all that.
 func (s *ConsumerState) AppendState(b []byte) []byte {
+	if s.Marks != nil {
+		b = s.Marks.AppendTo(append(b, markedStatePrefix...))
+	}
 	b = binary.AppendUvarint(b, s.Delivered.Consumer)
 	b = binary.AppendUvarint(b, s.Delivered.Stream)
 	b = binary.AppendUvarint(b, s.AckFloor.Consumer)
@@ -112,6 +123,10 @@ func (s *ConsumerState) AppendState(b []byte) []byte {
 func (s *ConsumerState) Decode(b []byte) ([]byte, error) {
 	v := Varints{Rest: b}
 	var n ConsumerState
+	if rest, hasMarks := bytes.CutPrefix(b, []byte(markedStatePrefix)); hasMarks {
+		v.Rest = rest
+		n.Marks = v.Marks()
+	}
 	n.Delivered = SeqPair{v.Uint(), v.Uint()}
 	n.AckFloor = SeqPair{v.Uint(), v.Uint()}
 	pending, redelivered := v.Uint(), v.Uint()
@@ -173,11 +188,17 @@ func (s *ConsumerState) Replay(b []byte) error {
 				s.GiveUp(seq, keep == 1)
 			}
 		case ConsumerReset:
+			marks := s.Marks
 			rest, err := s.Decode(v.Rest)
 			if err != nil {
 				return err
 			}
-			v.Rest = rest
+			v.Rest, s.Marks = rest, cmp.Or(s.Marks, marks)
+		case ConsumerMark:
+			ch := v.markChange()
+			if !v.Bad {
+				s.ChangeMarks(&ch)
+			}
 		default:
 			return errMalformedConsumerState
 		}

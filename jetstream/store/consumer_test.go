@@ -114,6 +114,10 @@ func FuzzConsumerState(f *testing.F) {
 	var s ConsumerState
 	s.Deliver(Delivery{ConsumerSeq: 1, StreamSeq: 1, Count: 2}, false)
 	f.Add(s.AppendState(nil))
+	f.Add(s.AppendMarkChange(nil, &MarkChange{Kind: ReplaceMarks, Marks: &Marks{Reached: 9, FormerFilters: []FormerFilters{{Subjects: []string{"a"}}}}}))
+	s.ChangeMarks(&MarkChange{Kind: SetMark, Mark: Mark{First: 2, Last: 5, Deliveries: 3, Outcome: OutcomeGivenUp, IsRetried: true}})
+	s.ChangeMarks(&MarkChange{Kind: FillMark, Mark: Mark{First: 1, Last: 9, Outcome: OutcomeSkipped}})
+	f.Add(s.AppendState(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var d, again ConsumerState
 		if _, err := d.Decode(b); err == nil {

@@ -14,6 +14,19 @@ func (s *SeqSpan) Contains(seq uint64) bool {
 	return s.First <= seq && seq <= s.Last && (s.members == 0 || s.members>>(seq%64)&1 != 0)
 }
 
+// Ranges yields the sequences of the span as ranges without holes, in order.
+func (s *SeqSpan) Ranges(yield func(SeqRange) bool) {
+	if s.members == 0 {
+		yield(SeqRange{First: s.First, Last: s.Last})
+		return
+	}
+	for i := range min(s.Last-s.First, 63) + 1 {
+		if seq := s.First + i; s.Contains(seq) && !yield(SeqRange{First: seq, Last: seq}) {
+			return
+		}
+	}
+}
+
 // Join adds the sequences of o to s, if one span can hold both, and reports whether it did.
 func (s *SeqSpan) Join(o SeqSpan) bool {
 	first, last := min(s.First, o.First), max(s.Last, o.Last)

@@ -153,6 +153,6 @@ type Consumer interface {
 	// GiveUp removes a message that has reached max_deliver from the pending set. If keep is set, the message stays
 	// listed in ConsumerState.Redelivered. [jetstream-consumers.md 12]
 	GiveUp(streamSeq uint64, keep bool) bool
-	// Reset replaces the whole state. [J-105]
+	// Reset replaces the whole state, but keeps its Marks if s has none. [J-105]
 	Reset(s ConsumerState)
 }

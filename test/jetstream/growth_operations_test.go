@@ -36,6 +36,8 @@ var (
 	// The change applies to every pending message, as does one of backoff, max_deliver, the filters or the deliver
 	// subject.
 	changeOfAckWait = &linearity{[]string{"pending"}}
+	// The consumer counts the retried messages among the pending ones.
+	retryOfFailed = &linearity{[]string{"pending"}}
 	// Every consumer moves past the purged messages.
 	purgeOfOldest = &linearity{[]string{"consumers"}}
 	// The new leader opens every consumer, and schedules the redelivery of its pending messages.
@@ -327,6 +329,13 @@ func ackOperations() (ops []operation) {
 		op("-NAK", redeliver("-NAK")),
 		op("-NAK with a delay", redeliver(`-NAK {"delay": 1000}`)),
 		op("+TERM", func(s *grownSystem) { s.ack(s.deliver(s.queues[workQueue]), "+TERM") }),
+		op("CONSUMER.FAILED and CONSUMER.RETRY", func(s *grownSystem) {
+			q := s.queues[logQueue]
+			s.ack(s.deliver(q), "+TERM")
+			s.api("CONSUMER.FAILED."+q.subject(), nil)
+			s.api("CONSUMER.RETRY."+q.subject(), object{"all": true})
+			s.ack(s.pull(q, 1)[0], "+ACK")
+		}).linear(retryOfFailed),
 		op("+WPI", func(s *grownSystem) {
 			subject := s.deliver(s.queues[logQueue])
 			s.ack(subject, "+WPI")

@@ -240,6 +240,8 @@ func (x *extremes) apiRequests() {
 		{"CONSUMER.PAUSE.S.C", object{}, fieldsOf[api.PauseRequest]()},
 		{"CONSUMER.UNPIN.S.C", object{}, fieldsOf[api.UnpinRequest]()},
 		{"CONSUMER.RESET.S.C", object{}, fieldsOf[api.ResetRequest]()},
+		{"CONSUMER.FAILED.S.C", object{}, fieldsOf[api.FailedRequest]()},
+		{"CONSUMER.RETRY.S.C", object{"ranges": [][2]int{{1, 2}}}, fieldsOf[api.RetryRequest]()},
 		{"STREAM.MSG.DELETE.S", object{"seq": 1}, fieldsOf[api.MsgDeleteRequest]()},
 		{"STREAM.PURGE.S", object{"filter": "S.2"}, fieldsOf[api.PurgeRequest]()},
 		{"STREAM.PEER.REMOVE.S", object{}, peer}, {"STREAM.PEER.EVACUATE.S", object{}, peer}, {"CONSUMER.PEER.EVACUATE.S.C", object{}, peer},

@@ -3,16 +3,13 @@ package tracing_test
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/internal/testkit/harness"
-	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // traced returns the header of the trace with the number n.
@@ -134,9 +131,9 @@ func TestSequenceOfRemovedOrder(t *testing.T) {
 		check(t, next(t, worker).DoubleAck(t.Context()))
 	}
 	awaitMessages(t, orders, 0)
-	expect(1, notDone, 0, 0)
+	expect(1, 0, 0, 0) // without an id, a removed message has no trace id either
 	s.replaceLeader(t, "O")
-	expect(notDone, notDone, notDone, 0)
+	expect(1, 0, 0, 0)
 }
 
 // [I-20]
@@ -167,18 +164,6 @@ func TestShipmentOfStreamDeletedWithoutLeader(t *testing.T) {
 	s.awaitText(t, "stream SH has since lost", "order")
 }
 
-// The other servers have no copy of the records of a stream with one replica. [I-20]
-func TestShipmentFromBeforeOneHistory(t *testing.T) {
-	t.Parallel()
-	s := startSystem(t, 3, "trace { history { memory_only: true } }")
-	shipments := s.shipOrders(t, jetstream.StreamConfig{Replicas: 1})
-	check(t, shipments.Purge(t.Context()))
-	s.run(t, 1, "order")
-	s.cluster.Restart(s.indexOf(t, shipments.CachedInfo().Cluster.Leader))
-	harness.AwaitHealthy(t, s.servers...)
-	s.awaitText(t, "does not reach back", "order")
-}
-
 // A purge casts no doubt on an order if none of its messages has a trace id. [I-20]
 func TestLargePurgeWithoutTraceIDs(t *testing.T) {
 	onOneAndThree(t, func(t *testing.T, s *system) {
@@ -193,19 +178,6 @@ func TestLargePurgeWithoutTraceIDs(t *testing.T) {
 		check(t, must[jetstream.Stream](t)(s.js.Stream(t.Context(), "LOG")).Purge(t.Context()))
 		s.run(t, 0, "order")
 	})
-}
-
-// The history on an empty disk lacks the records that the former one had. [I-20]
-func TestShipmentFromBeforeReplacedHistory(t *testing.T) {
-	t.Parallel()
-	s := startSystem(t, 1, "")
-	s.shipOrders(t, jetstream.StreamConfig{})
-	check(t, s.js.DeleteStream(t.Context(), "SH"))
-	s.run(t, 1, "order")
-	s.servers[0].Stop(t)
-	check(t, os.RemoveAll(must[string](t)(layout.FindPart(vfs.OS{}, s.cluster.Dirs[0], layout.HistoryPart))))
-	s.cluster.Start(0)
-	s.awaitText(t, "does not reach back", "order")
 }
 
 // A consumer that no longer wants the shipment has not handled it. [I-20]

@@ -37,7 +37,7 @@ func TestGivenUpUnderEarlierLeader(t *testing.T) {
 	s.replaceLeader(t, "S")
 	harness.Request(t, s.js.Conn(), "$JS.API.CONSUMER.RESET.S.reset", `{"seq":1}`)
 	check(t, next(t, consumers["reset"]).DoubleAck(t.Context()))
-	want := map[string]string{"late": "acknowledged", "purged": "max_deliveries", "reset": "settled", "recreated": "acknowledged", "fine": "acknowledged"}
+	want := map[string]string{"late": "acknowledged", "purged": "max_deliveries", "reset": "acknowledged", "recreated": "acknowledged", "fine": "acknowledged"}
 	s.find(t, 1, "--id", "m").expect(t, "S:1").expectStates(t, want)
 	check(t, stream.Purge(t.Context()))
 	s.find(t, 1, "--stream", "S", "--seq", "1").expect(t, "S:1").expectStates(t, want)
@@ -108,8 +108,8 @@ func TestAckAfterRemovalIsNoLoss(t *testing.T) {
 	expectAnswers()
 }
 
-// After a crash, a leader may know neither why a message is gone nor whether a delivery was acknowledged. The history
-// has the purge, and the text allows for work that was done anyway. [I-1] [I-21] [I-22]
+// After a crash, a leader may not know why a message is gone. The history has the purge, the consumer knows that it has
+// delivered the message, and the text allows for work that was done anyway. [I-1] [I-21] [I-22]
 func TestPurgedUnderEarlierLeader(t *testing.T) {
 	t.Parallel()
 	s := startSystem(t, 1, "")
@@ -119,7 +119,7 @@ func TestPurgedUnderEarlierLeader(t *testing.T) {
 	check(t, stream.Purge(t.Context()))
 	s.restartWithoutOutcomes(t)
 	text := s.run(t, 1, "--stream", "S", "--seq", "1").Stdout()
-	expectText(t, text, "removed by a purge", "settled", "may have been delivered and handled")
+	expectText(t, text, "removed by a purge", "it was delivered and then removed, and may have been handled")
 
 	s.publish(t, "S.a", "n")
 	s.publish(t, "S.a", "o")

@@ -70,7 +70,7 @@ func TestRequestedEndsOutlastKill(t *testing.T) {
 	expect()
 }
 
-// A count says so if a kill may have taken some from it. [I-91]
+// A kill takes nothing from the count. [J-183]
 func TestTerminationsAfterKill(t *testing.T) {
 	t.Parallel()
 	s := startSystemWith(t, harness.JetStreamOptions{Size: 1, Starter: harness.StartBinary, Config: findAccounts})
@@ -86,7 +86,7 @@ func TestTerminationsAfterKill(t *testing.T) {
 	harness.AwaitHealthy(t, s.servers...)
 	s.js = s.connect(t, "app")
 	terminate()
-	expectText(t, string(harness.Request(t, s.js.Conn(), "$JS.API.STREAM.EXPLAIN.S.c", "").Data), "at least 1 message")
+	expectText(t, string(harness.Request(t, s.js.Conn(), "$JS.API.STREAM.EXPLAIN.S.c", "").Data), "a client terminated 2 messages")
 }
 
 // The records of a memory stream stay off the disk, also if the stream is gone before the history writes. [J-76]

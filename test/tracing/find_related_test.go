@@ -99,7 +99,7 @@ func TestShipmentAmongUnlistedLosses(t *testing.T) {
 	}
 }
 
-// A history that is not kept on disk has forgotten the shipment after a restart. [I-20]
+// That the history does not reach back to an order is no doubt, but the output says so. [I-20]
 func TestOrderFromBeforeHistory(t *testing.T) {
 	t.Parallel()
 	s := startSystem(t, 1, "trace { history { memory_only: true } }")
@@ -107,10 +107,10 @@ func TestOrderFromBeforeHistory(t *testing.T) {
 	s.publish(t, "O.a", "order", "traceparent", "00-"+traceID+"-00f067aa0ba902b7-00")
 	s.run(t, 0, "order")
 	s.replaceLeader(t, "O")
-	expectText(t, s.run(t, notDone, "order").Stdout(), "does not reach back")
+	expectText(t, s.run(t, 0, "order").Stdout(), "Searched the drops back to")
 }
 
-// A work queue keeps the trace id of an acknowledged order only in its leader's memory. [I-20]
+// A work queue keeps the trace id of an acknowledged order, also for its next leader. [I-20]
 func TestRemovedOrderAfterChangeOfLeader(t *testing.T) {
 	onOneAndThree(t, func(t *testing.T, s *system) {
 		header := []string{"traceparent", "00-" + traceID + "-00f067aa0ba902b7-00"}
@@ -123,7 +123,7 @@ func TestRemovedOrderAfterChangeOfLeader(t *testing.T) {
 		awaitMessages(t, orders, 0)
 		s.find(t, notDone, "order").expectRelated(t, "SH:1")
 		s.replaceLeader(t, "O")
-		expectText(t, s.run(t, notDone, "order").Stdout(), "has lost its trace id")
+		s.find(t, notDone, "order").expectRelated(t, "SH:1")
 
 		s.publish(t, "O.a", "untraced")
 		check(t, next(t, must[jetstream.Consumer](t)(s.js.Consumer(t.Context(), "O", "c"))).DoubleAck(t.Context()))

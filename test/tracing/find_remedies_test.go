@@ -34,6 +34,9 @@ func (x *incident) send(id string, header ...string) { x.publish(x.t, x.subject(
 // sendAgain publishes the message with a new id.
 func (x *incident) sendAgain() { x.send(x.name + "-again") }
 
+// retry has the failed message delivered again.
+func (x *incident) retry() { expectStatus(x.t, x.startTool(x.t, "retry", x.name, "C", "--all"), 0) }
+
 func (x *incident) update(change func(*jetstream.StreamConfig)) {
 	change(&x.config)
 	must[jetstream.Stream](x.t)(x.js.UpdateStream(x.t.Context(), x.config))
@@ -76,16 +79,28 @@ func TestRemediesOfFindWork(t *testing.T) {
 	}{
 		"nak": {
 			consumer: jetstream.ConsumerConfig{MaxDeliver: 1}, lose: func(x *incident) { x.end(jetstream.Msg.Nak) },
-			remedy: []string{"why the client sends a NAK, and then", newID}, apply: (*incident).sendAgain,
+			remedy: []string{"why the client sends a NAK, and then", "midge retry"}, apply: (*incident).retry,
 		},
 		"timeout": {
 			consumer: jetstream.ConsumerConfig{MaxDeliver: 1, AckWait: 20 * time.Millisecond},
 			lose:     func(x *incident) { x.end(func(jetstream.Msg) error { return nil }) },
-			remedy:   []string{"does not acknowledge it. Unless the work was done", newID}, apply: (*incident).sendAgain,
+			remedy:   []string{"does not acknowledge it. Unless the work was done", "midge retry"}, apply: (*incident).retry,
 		},
 		"term": {
 			lose:   func(x *incident) { x.end(jetstream.Msg.Term) },
-			remedy: []string{"why the client has terminated it", "If the consumer needs it", newID}, apply: (*incident).sendAgain,
+			remedy: []string{"why the client has terminated it", "If the consumer needs it", "midge retry"}, apply: (*incident).retry,
+		},
+		"dismissed": {
+			lose: func(x *incident) {
+				x.end(jetstream.Msg.Term)
+				expectStatus(x.t, x.startTool(x.t, "failed", x.name, "C", "--dismiss", "--all"), 0)
+			},
+			remedy: []string{"If the consumer needs it, publish the message again", newID}, apply: (*incident).sendAgain,
+		},
+		"nak_and_purge": {
+			consumer: jetstream.ConsumerConfig{MaxDeliver: 1},
+			lose:     func(x *incident) { x.end(jetstream.Msg.Nak); check(x.t, x.stream.Purge(x.t.Context())) },
+			remedy:   []string{"sends a NAK, and then publish the message again", newID}, apply: (*incident).sendAgain,
 		},
 		"purge": {
 			lose:   func(x *incident) { x.send(x.name); check(x.t, x.stream.Purge(x.t.Context())) },

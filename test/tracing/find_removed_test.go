@@ -92,7 +92,7 @@ func TestRemovedMessages(t *testing.T) {
 		createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "filtered", FilterSubject: "R.2"})
 		check(t, stream.DeleteMsg(t.Context(), 2))
 		s.backUpAndRestore(t, "R")
-		s.find(t, anyVerdict, "--id", "R-1").expect(t, "R:1").expectStates(t, map[string]string{"picky": "settled", "filtered": "filtered"})
+		s.find(t, 1, "--id", "R-1").expect(t, "R:1").expectStates(t, map[string]string{"picky": "terminated", "filtered": "filtered"})
 		m := s.find(t, 1, "--stream", "R", "--seq", "2").expect(t, "R:2")
 		m.expectStates(t, map[string]string{"picky": "waiting", "filtered": "waiting"})
 		if m.RemovedBy != "unknown" || !m.Consumers[0].Uncertain {

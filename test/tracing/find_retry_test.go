@@ -73,12 +73,7 @@ func TestRetryOfRefusedJobIsDone(t *testing.T) {
 		}
 		expect()
 		s.run(t, 1, "namesake")
-		config = shipments.CachedInfo().Config
-		config.Duplicates = 100 * time.Millisecond
-		must[jetstream.Stream](t)(s.js.UpdateStream(t.Context(), config))
-		harness.WaitUntil(t, "the end of the duplicate window", func() bool {
-			return len(askWithPermit(t, s.js.Conn(), "SH", `{"id":"ship"}`).Messages) == 0
-		})
+		s.forgetID(t, shipments, "ship")
 		expect()
 	})
 }
@@ -108,11 +103,18 @@ func TestRetryThatTheStreamHasForgotten(t *testing.T) {
 	s.replaceLeader(t, "SH")
 	expectText(t, s.run(t, notDone, "order").Stdout(), "whether that is the same message is unknown")
 
-	config = shipments.CachedInfo().Config
-	config.Duplicates = 100 * time.Millisecond
-	must[jetstream.Stream](t)(s.js.UpdateStream(t.Context(), config))
-	harness.WaitUntil(t, "the end of the duplicate window", func() bool {
-		return len(askWithPermit(t, s.js.Conn(), "SH", `{"id":"ship"}`).Messages) == 0
-	})
+	s.forgetID(t, shipments, "ship")
 	expectText(t, s.run(t, notDone, "order").Stdout(), "a retry may have been stored and acknowledged")
+}
+
+// forgetID makes a stream forget the id of a removed message.
+func (s *system) forgetID(t *testing.T, stream jetstream.Stream, id string) {
+	t.Helper()
+	config := stream.CachedInfo().Config
+	config.Duplicates = 100 * time.Millisecond
+	harness.WaitUntil(t, "the stream forgets the id", func() bool {
+		config.Duplicates++ // a longer window drops the ids that have left the shorter one
+		must[jetstream.Stream](t)(s.js.UpdateStream(t.Context(), config))
+		return len(askWithPermit(t, s.js.Conn(), config.Name, `{"id":"`+id+`"}`).Messages) == 0
+	})
 }

@@ -110,7 +110,7 @@ func TestShipmentInLargeRollup(t *testing.T) {
 // A restart of all servers takes the messages of a memory stream. One after the other, it takes the records. [I-20]
 func TestShipmentInRestartedMemoryStream(t *testing.T) {
 	t.Parallel()
-	const doubt = "stream SH is in memory"
+	const doubt = "stream SH was in memory"
 	config := jetstream.StreamConfig{Storage: jetstream.MemoryStorage}
 	t.Run("at once", func(t *testing.T) {
 		s := startSystem(t, 3, "")

@@ -207,21 +207,21 @@ func TestTracingDomainHidesClientsAndServers(t *testing.T) {
 	}
 }
 
-// [I-2]
-func TestInOperatorMode(t *testing.T) {
-	t.Parallel()
+// startOperatorServer starts a server in operator mode. writeCreds returns the file of a new user of its account, who
+// may not publish to some subjects.
+func startOperatorServer(t *testing.T) (srv harness.Server, writeCreds func(name string, deny ...string) string) {
 	operator := testutil.Must(nkeys.CreateOperator())
 	system := testutil.Must(nkeys.CreateAccount())
 	shop := testutil.Must(nkeys.CreateAccount())
 	systemID, shopID := testutil.Must(system.PublicKey()), testutil.Must(shop.PublicKey())
 	shopClaims := jwt.NewAccountClaims(shopID)
 	shopClaims.Limits.DiskStorage = -1
-	srv := harness.Start(t,
+	srv = harness.Start(t,
 		serverConfig(t, "n0", fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %[2]s: %s, %s: %s }",
 			testutil.Must(jwt.NewOperatorClaims(testutil.Must(operator.PublicKey())).Encode(operator)),
 			systemID, testutil.Must(jwt.NewAccountClaims(systemID).Encode(operator)),
 			shopID, testutil.Must(shopClaims.Encode(operator)))))
-	writeCreds := func(name string, deny ...string) string {
+	return srv, func(name string, deny ...string) string {
 		key := testutil.Must(nkeys.CreateUser())
 		claims := jwt.NewUserClaims(testutil.Must(key.PublicKey()))
 		claims.Name, claims.Pub.Deny = name, deny
@@ -231,6 +231,12 @@ func TestInOperatorMode(t *testing.T) {
 		}
 		return path
 	}
+}
+
+// [I-2]
+func TestInOperatorMode(t *testing.T) {
+	t.Parallel()
+	srv, writeCreds := startOperatorServer(t)
 	app := writeCreds("app")
 	s := newFixture(t, harness.Connect(t, srv, nats.UserCredentials(app)), srv, "")
 	s.flags = []string{"--creds", app}

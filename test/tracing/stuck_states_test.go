@@ -62,7 +62,7 @@ func TestOnlyAcknowledgedMessagesAreCalledSo(t *testing.T) {
 			s.answer(s.admin, "+TERM", m[0])
 			s.answer(s.admin, "+ACK", m[1])
 			s.answer(s.admin, "+TERM", m[2:1002]...)
-			// The consumer has forgotten the first termination, but the history has not.
+			// The consumer has forgotten the details of the first termination.
 			s.expectStates(1, api.StateTerminated, api.StateAcknowledged, api.StateTerminated)
 		},
 		"reset": func(s *fixture) {
@@ -72,10 +72,10 @@ func TestOnlyAcknowledgedMessagesAreCalledSo(t *testing.T) {
 			s.answer(s.admin, "+ACK", m[0])
 			s.answer(s.admin, "+TERM", m[1])
 			s.request("CONSUMER.RESET."+s.name+".c", `{"seq":5}`, new(api.ConsumerResetResponse))
-			s.expectStates(1, api.StateAcknowledged, api.StateTerminated, api.StateSettled, api.StateBeforeStart, api.StateWaiting)
+			s.expectStates(1, api.StateAcknowledged, api.StateTerminated, api.StateBeforeStart, api.StateBeforeStart, api.StateWaiting)
 			s.request("CONSUMER.RESET."+s.name+".c", `{"seq":2}`, new(api.ConsumerResetResponse))
 			s.answer(s.admin, "+ACK", s.fetch(s.admin, 3)...)
-			s.expectStates(2, api.StateSettled, api.StateSettled, api.StateAcknowledged)
+			s.expectStates(2, api.StateAcknowledged, api.StateAcknowledged, api.StateAcknowledged)
 		},
 		"changed_filter": func(s *fixture) {
 			s.consume(`,"filter_subject":"STREAM.b"`)
@@ -84,7 +84,7 @@ func TestOnlyAcknowledgedMessagesAreCalledSo(t *testing.T) {
 			s.answer(s.admin, "+ACK", s.fetch(s.admin, 1)...)
 			s.expectStates(1, api.StateFiltered, api.StateAcknowledged)
 			s.consume(`,"filter_subject":"STREAM.*"`)
-			s.expectStates(1, api.StateBeforeStart, api.StateAcknowledged)
+			s.expectStates(1, api.StateFiltered, api.StateAcknowledged)
 		},
 		"last_per_subject": func(s *fixture) {
 			s.publish("a", 1, 1)

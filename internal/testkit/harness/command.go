@@ -81,10 +81,16 @@ func (c *Command) Wait(t testing.TB) int {
 // Interrupt ends the command as Ctrl-C does, and checks that it exits with status 0.
 func (c *Command) Interrupt(t testing.TB) {
 	t.Helper()
+	c.InterruptWithStatus(t, 0)
+}
+
+// InterruptWithStatus is like Interrupt, for another exit status.
+func (c *Command) InterruptWithStatus(t testing.TB, want int) {
+	t.Helper()
 	if err := c.cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
-	if status := c.Wait(t); status != 0 {
+	if status := c.Wait(t); status != want {
 		t.Fatalf("exit status %d after Ctrl-C", status)
 	}
 }

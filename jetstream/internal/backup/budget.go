@@ -38,6 +38,10 @@ const (
 	// pendingTextBytes is the maximum size of the entry for one pending message in an archived consumer state.
 	pendingTextBytes = 96
 
+	// markBytes is the memory for one store.Mark and its encoding, which has at least minEncodedMarkBytes.
+	markBytes           = 36
+	minEncodedMarkBytes = 3
+
 	// maxStateEntries is how many pending and redelivered messages the consumers of a new archive may have together.
 	// They leave space in PoolBytes for the decompressor, the largest message and the consumers' configurations.
 	maxStateEntries = 20_000_000
@@ -101,6 +105,10 @@ func (b *limitedDecompressor) reserveDecodedConsumer(config []byte, state *store
 	entries := countEntries(state)
 	b.decompressedBytes -= consumerOverheadBytes + int64(len(config)) + entries*pendingTextBytes
 	b.entryMemory = memoryUsage{}
+	if state != nil {
+		b.decompressedBytes -= int64(state.Marks.NumRanges()) * minEncodedMarkBytes
+		b.retainedMemory.total += int64(state.Marks.NumRanges()) * markBytes
+	}
 	b.retainedMemory.total += int64(consumerOverheadBytes+estimateConfigMemory(config)) + entries*natsstore.PendingBytes
 	// A valid consumer has at most two state entries per message, one as pending and one as redelivered. Only the
 	// entries beyond that count against memoryAllowance.

@@ -2,6 +2,8 @@ package backup
 
 import (
 	"encoding/json"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -29,7 +31,13 @@ type archivedConsumer struct {
 	Resume  uint64              `json:"resume,omitempty"` // for last_per_subject: the sequence after which every message is delivered
 	Config  *api.ConsumerConfig `json:"config"`
 	State   archivedState       `json:"state"`
+	// Marks has the parts of an encoded store.Marks, by their index. The parts are short, as a reader holds each as a
+	// whole.
+	Marks map[string][]byte `json:"marks,omitempty"`
 }
+
+// marksPartBytes is the size of a part of archivedConsumer.Marks.
+const marksPartBytes = 256
 
 // archivedState is the JSON form of a consumer's state in an archive. The counts in Redelivered exclude a
 // message's first delivery.
@@ -59,6 +67,9 @@ func (c *Consumer) toArchived() *archivedConsumer {
 	p := &a.State
 	p.Delivered, p.AckFloor = archivedSequencePair(st.Delivered), archivedSequencePair(st.AckFloor)
 	st.EachPending(func(w store.Pending) bool {
+		if w.StreamSeq <= st.AckFloor.Stream { // nats-server knows no retries, and the marks have it delivered again
+			return true
+		}
 		if p.Pending == nil {
 			p.Pending = make(map[uint64]archivedPending, st.NumPending())
 		}
@@ -70,6 +81,12 @@ func (c *Consumer) toArchived() *archivedConsumer {
 			p.Redelivered = make(map[uint64]uint64, len(st.Redelivered))
 		}
 		p.Redelivered[seq] = n - min(n, 1)
+	}
+	if st.Marks != nil {
+		a.Marks = make(map[string][]byte)
+		for part := range slices.Chunk(st.Marks.AppendTo(nil), marksPartBytes) {
+			a.Marks[fmt.Sprintf("%08d", len(a.Marks))] = part // so that they are written in order
+		}
 	}
 	return a
 }

@@ -31,6 +31,7 @@ type consumerDecoder struct {
 	delivered, floor archivedSequencePair
 	pending          []store.Pending
 	redelivered      map[uint64]uint64
+	marks            []byte
 }
 
 // decodeConsumer reads an entry's payload of the given size. The result has no Config, whose text is returned instead.
@@ -48,6 +49,13 @@ func decodeConsumer(from io.Reader, size, maxConfigBytes int64, budget *limitedD
 	}
 	c = new(d.consumer)
 	c.State = natsstore.NewState(store.SeqPair(d.delivered), store.SeqPair(d.floor), d.pending, d.redelivered)
+	if d.marks != nil {
+		v := store.Varints{Rest: d.marks}
+		c.State.Marks = v.Marks()
+		if v.Bad || len(v.Rest) > 0 {
+			return nil, nil, ErrMalformed
+		}
+	}
 	return c, d.config, nil
 }
 
@@ -110,6 +118,8 @@ func (d *consumerDecoder) decodeConsumerMember(key string) error {
 		return d.json.Decode(&d.consumer.ResumeSeq)
 	case "config":
 		return d.json.Decode(&d.config)
+	case "marks":
+		return d.decodeObject(d.decodeMarksPart)
 	case "state":
 		return d.decodeObject(d.decodeStateMember)
 	}
@@ -128,6 +138,15 @@ func (d *consumerDecoder) decodeStateMember(key string) error {
 		return d.decodeObject(d.decodeRedelivered)
 	}
 	return d.json.Decode(new(json.RawMessage))
+}
+
+func (d *consumerDecoder) decodeMarksPart(string) error {
+	var part []byte
+	if err := d.json.Decode(&part); err != nil {
+		return err
+	}
+	d.marks = append(d.marks, part...)
+	return d.budget.addUsage(int64(len(part))*markBytes/minEncodedMarkBytes, 0)
 }
 
 func (d *consumerDecoder) decodePending(key string) error {

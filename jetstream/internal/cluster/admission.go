@@ -78,3 +78,26 @@ func (d *raftDriver) checkAdmission(flow *flowControl) bool {
 	}
 	return flow.admission == admissionGranted
 }
+
+// marksFormat is the store format with store.Marks. A server of the release before could not apply their changes, so
+// no stream stores them until all servers are upgraded. [J-183]
+const marksFormat = 10
+
+// allReadMarks returns the value for s.AllReadMarks on the named server.
+func (s *State) allReadMarks(self string) bool {
+	formats := make(map[string]int)
+	for _, server := range s.Members {
+		place, _ := decodePlacementInfo(s.Memberships[server].Place)
+		formats[server] = place.StoreFormat
+	}
+	for i := range s.Present {
+		formats[s.Present[i].Server] = s.Present[i].Place.StoreFormat
+	}
+	delete(formats, self)
+	for _, format := range formats {
+		if format < marksFormat {
+			return false
+		}
+	}
+	return s.Usable
+}

@@ -129,6 +129,8 @@ type State struct {
 	// NameConflict is an error if this server has been renamed to the name of another member, which joined while this
 	// server was offline. Otherwise it is nil.
 	NameConflict error
+	// AllReadMarks is set if all members, and all servers that are online, are known to read store.Marks.
+	AllReadMarks bool
 	// JournalFailure is the error that has stopped all groups of this server until it restarts, or nil.
 	JournalFailure error
 }
@@ -494,6 +496,7 @@ func (node *Node) Announce() { node.driver.events.Push(node.announceSelf) }
 // announceSelf broadcasts this server's announcement to the other servers.
 func (node *Node) announceSelf() {
 	node.self.Place, node.self.Leaderless = node.opt.Place(), node.group == nil || node.group.Leader() == ""
+	node.self.Place.StoreFormat = marksFormat
 	if node.self.Leaderless && len(node.listRefusedServers()) > 0 {
 		// The refused servers may be the majority. They see this server as online, and must place no streams on it.
 		node.self.Place.Draining = true
@@ -559,6 +562,7 @@ func (node *Node) publishState() {
 		next.Present = append(next.Present, *o)
 	}
 	next.Present = append(next.Present, node.self)
+	next.AllReadMarks = next.allReadMarks(node.self.Server)
 	if old.Leader != next.Leader && next.Leader != "" {
 		node.opt.Log.Noticef("JetStream cluster: server %q is the meta leader", next.Leader)
 	}

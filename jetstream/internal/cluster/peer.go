@@ -60,6 +60,8 @@ type PlacementInfo struct {
 	// NoMemory and NoDisk are set if the server takes no new streams of that kind, because its size for them is 0.
 	NoMemory bool `json:"no_memory,omitempty"`
 	NoDisk   bool `json:"no_file,omitempty"`
+	// StoreFormat is the latest format that the server reads; see package layout. It is 0 before format 10.
+	StoreFormat int `json:"format,omitempty"`
 	// PendingMigrations is the number of the server's replicas that were migrated from a nats-server cluster and are
 	// not being served yet.
 	PendingMigrations int `json:"waiting,omitempty"`

@@ -48,15 +48,15 @@ func (p *Placer) SavePlacementInfo(node *Node) {
 }
 
 // encodePlacementInfo encodes p for a server's membership record. oldEncoding is what the record contains now. If the
-// server's cluster and tags have not changed, encodePlacementInfo returns oldEncoding.
+// server's cluster, tags and store format have not changed, encodePlacementInfo returns oldEncoding.
 func encodePlacementInfo(oldEncoding string, p PlacementInfo) string {
-	if old, ok := decodePlacementInfo(oldEncoding); ok && hasSameClusterAndTags(old, p) {
+	if old, ok := decodePlacementInfo(oldEncoding); ok && hasSameClusterAndTags(old, p) && old.StoreFormat == p.StoreFormat {
 		return oldEncoding
 	}
 	// Marshaling strings and numbers cannot fail.
 	text, _ := json.Marshal(PlacementInfo{
 		Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory,
-		FreeDisk: p.FreeDisk, NoMemory: p.NoMemory, NoDisk: p.NoDisk,
+		FreeDisk: p.FreeDisk, NoMemory: p.NoMemory, NoDisk: p.NoDisk, StoreFormat: p.StoreFormat,
 	})
 	return string(text)
 }

@@ -108,6 +108,19 @@ func (c *Consumer) acksAreCumulative() bool {
 // ack acknowledges a message. With AckAll it also acknowledges all earlier messages.
 func (c *Consumer) ack(t acksubject.Numbers, arrived int64) {
 	all := c.acksAreCumulative()
+	if all && c.retry.numPending > 0 {
+		if earlier, isAll := c.listAcknowledged(t.StreamSeq, t.ConsumerSeq); !isAll {
+			for _, p := range earlier {
+				c.ackMessages(acksubject.Numbers{StreamSeq: p.StreamSeq}, arrived, false)
+			}
+			all = false
+		}
+	}
+	c.ackMessages(t, arrived, all)
+}
+
+// ackMessages acknowledges a message and, if all is set, the earlier ones.
+func (c *Consumer) ackMessages(t acksubject.Numbers, arrived int64, all bool) {
 	p, pending := c.state.State().GetPending(t.StreamSeq)
 	var sampledCount uint64 // the deliveries of a message that is chosen for a metric
 	if pending && c.samplePercent > 0 && rand.IntN(100) < c.samplePercent {
@@ -124,6 +137,7 @@ func (c *Consumer) ack(t acksubject.Numbers, arrived int64) {
 			if isObserved {
 				c.observeWith(&event.Event{Kind: event.Acknowledged, IsImplied: true, Seq: w.StreamSeq, Time: arrived}, w, true)
 			}
+			c.unmark(w.StreamSeq)
 			if isReleasing {
 				released = append(released, w.StreamSeq)
 			}
@@ -132,6 +146,11 @@ func (c *Consumer) ack(t acksubject.Numbers, arrived int64) {
 	if isObserved {
 		e := event.Event{Kind: event.Acknowledged, IsImplied: t.Deliveries == 0, Seq: t.StreamSeq, Delivery: t.Deliveries, Time: arrived}
 		c.observeWith(&e, p, pending)
+	}
+	if pending {
+		c.unmark(t.StreamSeq)
+	} else {
+		c.unmarkLate(t.StreamSeq, t.Deliveries)
 	}
 	if pending && isReleasing {
 		released = append(released, t.StreamSeq)
@@ -245,36 +264,45 @@ func (c *Consumer) extendAckWait(t acksubject.Numbers) {
 		return
 	}
 	c.recordProgress(false)
-	c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+int64(c.ackWait(c.countDeliveries(t.StreamSeq))), 0)
+	c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+int64(c.ackWait(t.StreamSeq, c.countDeliveries(t.StreamSeq))), 0)
 }
 
 // handleTermAck handles +TERM. With AckAll it also acknowledges the earlier messages.
 // [jetstream-consumers.md 11]
 func (c *Consumer) handleTermAck(t acksubject.Numbers, reason string, arrived int64) {
+	earlier := c.observer.NumEndings()
 	c.observe(event.Event{Kind: event.Terminated, Seq: t.StreamSeq, Delivery: t.Deliveries, Time: arrived, Detail: reason})
 	if _, pending := c.state.State().GetPending(t.StreamSeq); !pending {
+		if c.observer.NumEndings() > earlier { // no client can have acknowledged the message
+			c.markFailed(t.StreamSeq, max(t.Deliveries, 1), store.OutcomeTerminated)
+		}
 		c.publishTerminatedAdvisory(t.StreamSeq, t.ConsumerSeq, c.countDeliveries(t.StreamSeq), reason)
 		// If the message had reached max_deliver, this removes the record of its deliveries.
 		c.propose(StateChange{Kind: Ack, Seq: t.StreamSeq})
 		c.handleAckForNonPending(t.StreamSeq)
 		return
 	}
-	c.terminate(t.StreamSeq, reason)
+	c.terminate(t.StreamSeq, reason, store.OutcomeTerminated)
 	if c.acksAreCumulative() {
 		t.Deliveries = 0 // it acknowledges no delivery of this message
 		c.ack(t, arrived)
 	}
 }
 
-// terminate stops the redelivery of a pending message that was not processed.
-func (c *Consumer) terminate(seq uint64, reason string) {
+// terminate stops the redelivery of a pending message that was not processed, or that the stream has removed.
+func (c *Consumer) terminate(seq uint64, reason string, o store.Outcome) {
 	p, ok := c.state.State().GetPending(seq)
 	if !ok {
 		return
 	}
 	count := c.countDeliveries(seq)
 	wasStalled := c.isAtMaxAckPending()
-	c.propose(StateChange{Kind: Ack, Seq: seq})
+	if o == store.OutcomeRemovedPending {
+		c.dropRemoved(seq)
+	} else {
+		c.markFailed(seq, count, o)
+		c.propose(StateChange{Kind: Ack, Seq: seq})
+	}
 	c.lastAckTime = time.Unix(0, c.env.Clock.Now())
 	c.publishTerminatedAdvisory(seq, p.ConsumerSeq, count, reason)
 	if c.stream.Config().Retention != api.LimitsRetention {

@@ -71,7 +71,7 @@ func (c *Consumer) mayBeLostDelivery(t acksubject.Numbers) bool {
 		return false
 	case t.ConsumerSeq-l.afterConsumerSeq > maxAdoptedDeliveries:
 		return false
-	case time.Duration(c.env.Clock.Real.Now()-l.openedAt) > c.ackWait(1): // it would have timed out by now
+	case time.Duration(c.env.Clock.Real.Now()-l.openedAt) > c.ackWait(t.StreamSeq, 1): // it would have timed out by now
 		return false
 	}
 	return c.isOwnAck(t)

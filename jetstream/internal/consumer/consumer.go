@@ -53,7 +53,13 @@ type Consumer struct {
 	// InRunQueue is set by the stream while the consumer is queued for a call of Deliver.
 	InRunQueue bool
 
+	unstoredMarks   *store.Marks // they count while the state has none
+	storeMarksTimer clock.Timer
+	markChange      store.MarkChange // reusable
+	missedUpTo      uint64           // the last sequence that store.Marks.MissedFrom stands for
+
 	redelivery redeliveryState
+	retry      retryState
 	pulls      pullQueue
 	push       pushState
 	replay     replayState
@@ -104,7 +110,8 @@ func (c *Consumer) NextSeq() uint64 { return max(c.state.State().Delivered.Strea
 // were rolled back are repeated.
 func (c *Consumer) ResetToStoredState() {
 	c.resumeFromState()
-	c.observer.BeginTerm(c.env.Messages.State())
+	c.observer.BeginTerm(c.startSeq)
+	c.storeMarks()
 	c.evidence.progress = diagnosis.Progress{}
 	c.redelivery.resumeAckWaits(c)
 	c.stream.WakeConsumer(c)
@@ -116,6 +123,10 @@ func (c *Consumer) resumeFromState() {
 	c.pending = pendingCount{}
 	c.lastRemovedSeq = 0
 	c.loadLastPerSubjectSeqs()
+	c.resumeRetries()
+	if c.Marks().MissedFrom != 0 && c.missedUpTo == 0 {
+		c.missedUpTo = c.env.Messages.State().LastSeq
+	}
 }
 
 // openState opens the consumer's state in the stream's store or, for a volatile consumer, creates it in memory.
@@ -175,8 +186,8 @@ func (c *Consumer) Info() *api.ConsumerInfo {
 		Stream: c.env.Stream, Name: c.name, Created: c.created, Config: c.cfg.Shown(), Time: now,
 		Delivered:     api.SequenceInfo{Consumer: st.Delivered.Consumer, Stream: st.Delivered.Stream, Last: timeOrNil(c.lastDeliveryTime)},
 		AckFloor:      api.SequenceInfo{Consumer: st.AckFloor.Consumer, Stream: st.AckFloor.Stream, Last: timeOrNil(c.lastAckTime)},
-		NumAckPending: numAckPending, NumRedelivered: numRedelivered, NumWaiting: c.pulls.len(), NumPending: c.numPending(),
-		PushBound: c.push.hasInterest,
+		NumAckPending: numAckPending, NumRedelivered: numRedelivered, NumWaiting: c.pulls.len(),
+		NumPending: c.numPending() + c.countWaitingRetries(), PushBound: c.push.hasInterest,
 	}
 	if IsForMirrorOrSource(c.cfg) {
 		origin := c.env.Messages.State()
@@ -193,7 +204,9 @@ func (c *Consumer) Info() *api.ConsumerInfo {
 }
 
 // Backlog returns how many messages are undelivered or unacknowledged.
-func (c *Consumer) Backlog() uint64 { return c.numPending() + uint64(c.state.State().NumPending()) }
+func (c *Consumer) Backlog() uint64 {
+	return c.numPending() + c.countWaitingRetries() + uint64(c.state.State().NumPending())
+}
 
 func timeOrNil(t time.Time) *time.Time {
 	if t.IsZero() {

@@ -206,6 +206,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 
 // restartDeliveryAt discards the consumer's delivery state, and makes seq the next sequence to deliver.
 func (c *Consumer) restartDeliveryAt(seq uint64) {
+	c.markReset(seq)
 	c.observer.NoteReset(seq)
 	c.inboxes, c.lost = nil, lostDeliveries{}
 	c.evidence.progress = diagnosis.Progress{}
@@ -251,8 +252,7 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	if filtered {
 		// Search again from the last delivery, because the new filters may match messages that the old filters
 		// skipped.
-		c.observer.NoteSkipped(c.state.State().Delivered.Stream)
-		c.observer.NoteMissed(c.stream.LastSeq())
+		c.markRefiltered(filtersOrAll(old))
 		c.resumeFromState()
 		c.announceFilters()
 	}

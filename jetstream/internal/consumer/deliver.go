@@ -114,8 +114,8 @@ func (c *Consumer) isAtMaxAckPending() bool {
 	return c.maxAckPending > 0 && c.cfg.AckPolicy != api.AckNone && c.state.State().NumPending() >= c.maxAckPending
 }
 
-// loadNext loads the next message into c.record: a redelivery if one is due, otherwise the stream's
-// next message. [jetstream-consumers.md 7]
+// loadNext loads the next message into c.record: a redelivery if one is due, otherwise the stream's next message or a
+// retried one. Those two take turns. [jetstream-consumers.md 7]
 func (c *Consumer) loadNext() (delivery, bool) {
 	c.replay.isRecordHeld, c.isSearching = false, false
 	if d, ok := c.redelivery.loadNext(c); ok {
@@ -124,6 +124,20 @@ func (c *Consumer) loadNext() (delivery, bool) {
 	if c.isAtMaxAckPending() {
 		return delivery{}, false
 	}
+	if c.retry.next != 0 && c.retry.isTurn {
+		if d, ok := c.loadRetry(); ok {
+			return d, true
+		}
+	}
+	d, ok := c.loadNew()
+	if !ok && c.retry.next != 0 && !c.retry.isTurn {
+		return c.loadRetry()
+	}
+	return d, ok
+}
+
+// loadNew loads the next message that has not been delivered into c.record.
+func (c *Consumer) loadNew() (delivery, bool) {
 	for {
 		seq, err := c.peekNextMessage()
 		switch {
@@ -142,6 +156,7 @@ func (c *Consumer) loadNext() (delivery, bool) {
 		case errors.Is(err, store.ErrLost) && !errors.Is(err, store.ErrReplicasUnavailable):
 			c.env.Log.Errorf("JetStream consumer '%s > %s > %s' skips message %d, which is damaged on disk",
 				c.env.Account.Name(), c.env.Stream, c.name, seq)
+			c.fillMarks(seq, seq, store.OutcomeSkipped)
 			c.skipTo(seq + 1)
 		default:
 			if !errors.Is(err, store.ErrNotFound) {
@@ -194,7 +209,6 @@ func (c *Consumer) peekNextMessage() (uint64, error) {
 
 // skipTo advances the consumer to the given sequence without delivering the messages before it.
 func (c *Consumer) skipTo(next uint64) {
-	c.observer.NoteSkipped(next - 1)
 	c.lastPerSubjectSeqs.dropBefore(next)
 	c.nextSeq = next
 	c.pending.known = false
@@ -203,6 +217,10 @@ func (c *Consumer) skipTo(next uint64) {
 // recordDelivery adds a delivery to the consumer's state, as an uncommitted change, and starts the message's ack wait.
 func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	noAck := c.cfg.AckPolicy == api.AckNone
+	if c.isWaitingRetry(d.seq) {
+		c.retry.numPending++
+	}
+	c.retry.isTurn = d.count == 1
 	c.propose(StateChange{Kind: Deliver, Flag: noAck, Delivery: store.Delivery{
 		ConsumerSeq: consumerSeq, StreamSeq: d.seq, Time: c.env.Clock.Now() &^ nakDelayBit, Count: d.count,
 	}})
@@ -210,7 +228,10 @@ func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	c.recordSignOfLife()
 	if !noAck {
 		c.redelivery.startAckWait(c, d, c.env.Clock.Now())
-	} else if c.stream.Config().Retention != api.LimitsRetention {
+		return
+	}
+	c.unmark(d.seq)
+	if c.stream.Config().Retention != api.LimitsRetention {
 		c.stream.RemoveMessageIfUnneeded(c, d.seq, c.record.Subject)
 	}
 }
@@ -220,13 +241,24 @@ func (c *Consumer) advancePastDelivery(d delivery) {
 	if d.count != 1 {
 		return
 	}
-	c.observer.NoteAdvance(d.seq)
+	if d.seq > c.state.State().Delivered.Stream+1 {
+		c.markPassed(d.seq)
+	}
 	c.evidence.numDelivered++
 	c.evidence.lastFirstDelivery, c.evidence.hasDelivered = c.env.Clock.Now(), true
 	c.recordProgress(false)
 	c.nextSeq = d.seq + 1
 	c.lastPerSubjectSeqs.dropBefore(c.nextSeq)
 	c.decrementPendingCount()
+}
+
+// countPendingAfter returns the number of messages that wait for their first delivery or their retry, besides d.
+func (c *Consumer) countPendingAfter(d delivery) uint64 {
+	n := c.numPending() + c.countWaitingRetries()
+	if n > 0 && (d.count == 1 || c.isWaitingRetry(d.seq)) {
+		n--
+	}
+	return n
 }
 
 // ackSubject returns the reply subject of a delivery. [J-36]

@@ -7,7 +7,8 @@
 // Stream.Propose.
 //
 // deliver.go has the steps of a delivery. pull.go, push.go and priority.go choose the receiver, redelivery.go
-// redelivers messages, and ack.go handles acknowledgements.
+// redelivers messages, and ack.go handles acknowledgements. marks.go keeps what was not acknowledged, and failed.go
+// and retry.go list and repeat it.
 //
 // observe.go reports what happens to a message, as one event. Its observer (package event) and evidence.go keep what
 // the leader needs to explain the consumer (facts.go) and the state of one message (message_state.go). All of that is

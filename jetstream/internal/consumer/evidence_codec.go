@@ -6,6 +6,7 @@ import (
 	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
 	"github.com/midge-nats/midge/internal/trace/record/event"
 	"github.com/midge-nats/midge/internal/trace/record/notice"
+	"github.com/midge-nats/midge/jetstream/store"
 )
 
 // This file encodes what a leader has seen of a consumer, for a later leader. [I-12] [I-91]
@@ -80,6 +81,7 @@ func (c *Consumer) describeHead() event.Head {
 	msgs := c.env.Messages.State()
 	return event.Head{
 		Created: c.created.UnixNano(), ExclusiveSeq: c.exclusiveSeq, Delivered: c.state.State().Delivered, NumRemoved: msgs.LastSeq - msgs.Messages,
+		MissedUpTo: c.missedUpTo, StartSeq: c.startSeq,
 	}
 }
 
@@ -100,9 +102,18 @@ func (c *Consumer) AppendOutcomes(b []byte, maxBytes int) []byte {
 }
 
 // recallOutcomes continues with what an earlier leader has known. If the consumer has moved since that was saved, as
-// before a crash, its troubles may be over, and of the evidence only the incidents still hold.
-func (c *Consumer) recallOutcomes() {
-	h, ok := c.observer.Recall(c.env.SavedOutcomes[c.name], c.describeHead())
+// before a crash, its troubles may be over, and of the evidence only the incidents still hold. inferred is nil unless
+// the consumer has no marks yet.
+func (c *Consumer) recallOutcomes(inferred *store.Marks) {
+	now, msgs := c.describeHead(), c.env.Messages.State()
+	now.MissedUpTo = max(msgs.FirstSeq, 1) - 1
+	if msgs.Deleted > 0 {
+		now.MissedUpTo = msgs.LastSeq
+	}
+	h, ok := c.observer.Recall(c.env.SavedOutcomes[c.name], now, inferred)
+	if inferred != nil {
+		c.completeInferredMarks(h.MissedUpTo)
+	}
 	if !ok || h.Evidence == "" {
 		return
 	}

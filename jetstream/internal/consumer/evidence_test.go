@@ -19,6 +19,8 @@ type deafStream struct{ Stream }
 
 func (deafStream) Observe(*Consumer, event.Event) {}
 
+func (deafStream) Config() *api.StreamConfig { return new(api.StreamConfig) }
+
 // newBareConsumer returns a consumer that can only keep its books.
 func newBareConsumer() *Consumer {
 	account := core.New(new(group.Group), new(testutil.Log)).Account("A")
@@ -26,6 +28,7 @@ func newBareConsumer() *Consumer {
 		stream: deafStream{}, name: "c", startSeq: 1, cfg: &api.ConsumerConfig{AckPolicy: api.AckExplicit}, state: memory.NewConsumer("c"),
 		env: &Env{Clock: new(clock.Clock), Account: account, Messages: memory.Open(store.Limits{}, 1)},
 	}
+	c.unstoredMarks = new(store.Marks)
 	c.observer = event.NewObserver(c, &c.env.Shared)
 	return c
 }
@@ -77,7 +80,7 @@ func TestRecallOldEvidence(t *testing.T) {
 			c.state.Ack(1, false)
 		}
 		c.evidence, c.incidents = evidence{}, nil
-		c.recallOutcomes()
+		c.recallOutcomes(nil)
 		if c.incidents == nil || (c.evidence.troubles == nil) != hasMoved {
 			t.Errorf("moved: %v, incidents %+v, troubles %+v", hasMoved, c.incidents, c.evidence.troubles)
 		}
@@ -89,8 +92,8 @@ func FuzzOutcomes(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		c := newConsumerWithEvidence()
 		c.env.SavedOutcomes = map[string][]byte{"c": text}
-		c.recallOutcomes()
-		if _, ok := c.observer.Recall(c.AppendOutcomes(nil, 1<<20), c.describeHead()); !ok {
+		c.recallOutcomes(c.Marks())
+		if _, ok := c.observer.Recall(c.AppendOutcomes(nil, 1<<20), c.describeHead(), nil); !ok {
 			t.Error("the outcomes cannot be read after they were saved again")
 		}
 	})
@@ -110,7 +113,11 @@ func TestOutcomesKeepTheirFormat(t *testing.T) {
 	c := newBareConsumer()
 	c.created, c.exclusiveSeq = clock.UnixTime(int64(v.Uint())), v.Uint()
 	c.state.Deliver(store.Delivery{ConsumerSeq: 7, StreamSeq: 5, Count: 1}, false)
-	head, ok := c.observer.Recall(text, c.describeHead())
+	marks := new(store.Marks)
+	head, ok := c.observer.Recall(text, c.describeHead(), marks)
+	if marks.Find(2).Outcome != store.OutcomeTerminated || marks.Find(3).Outcome != store.OutcomeGivenUp || marks.NumFailed() != 2 {
+		t.Errorf("the marks are %+v", marks)
+	}
 	if e := c.observer.FindEnding(2); !ok || !e.Is(event.Terminated) || e.Reason != "no handler" || e.Client.Name != "anna" {
 		t.Fatalf("the ending of 2 is %+v", e)
 	}

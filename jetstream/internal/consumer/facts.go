@@ -31,7 +31,8 @@ func (c *Consumer) Facts(asker disclosure.Asker) *diagnosis.Facts {
 		Stream: c.env.Stream, Consumer: c.name, Config: c.cfg, Now: c.now(), ResumedAt: timeOrZero(e.resumedAt),
 		StreamConfig: c.stream.Config(), StreamFirstSeq: msgs.FirstSeq, StreamBytes: msgs.Bytes,
 		StreamMessages: msgs.Messages, StreamLastSeq: msgs.LastSeq, StartSeq: c.startSeq, HasDelivered: e.hasDelivered,
-		Waiting: c.numPending(), Unacked: st.NumPending(), MaxAckPending: max(c.maxAckPending, 0), AckPendingCap: c.findAckPendingCap(),
+		Waiting: c.numPending() + c.countWaitingRetries(), Unacked: st.NumPending(),
+		MaxAckPending: max(c.maxAckPending, 0), AckPendingCap: c.findAckPendingCap(),
 		IsPaused: c.Paused(), IsBound: c.push.hasInterest, Pulls: c.pulls.len(), ArePullsHeld: c.pulls.areHeldByPriority(c),
 		LastAnswer:   timeOrZero(e.lastAnswer),
 		LastDelivery: cmp.Or(c.lastDeliveryTime, e.earlierDelivery), LastAck: cmp.Or(c.lastAckTime, e.earlierAck),
@@ -153,7 +154,7 @@ func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
 	c.state.State().EachPending(func(p store.Pending) bool {
 		deliveries := c.countDeliveries(p.StreamSeq)
 		f.UnackedDeliveries += deliveries
-		failures := deliveries - 1
+		failures := c.countAttempts(p.StreamSeq, deliveries) - 1
 		switch _, isQueued := c.redelivery.queued[p.StreamSeq]; {
 		case isQueued:
 			f.Due++
@@ -184,7 +185,7 @@ func (c *Consumer) addGivenUp(f *diagnosis.Facts) {
 	for i := range c.observer.Endings {
 		e := &c.observer.Endings[i]
 		isRecent := e.Seq > c.activity.deliveredAtAck && f.Now.Sub(clock.UnixTime(e.Time)) < diagnosis.RoutineMemory
-		if e.Is(event.GivenUp) && e.Deliveries >= diagnosis.MinFailures && isRecent {
+		if e.Is(event.GivenUp) && e.Deliveries >= diagnosis.MinFailures && isRecent && c.isStillGivenUp(e.Seq) {
 			f.GivenUpInARow++
 		}
 	}

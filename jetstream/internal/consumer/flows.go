@@ -69,14 +69,6 @@ func (c *Consumer) NeedsEachMessage() bool {
 // CountRemovedUnread counts messages that a limit has removed before their delivery.
 func (c *Consumer) CountRemovedUnread(n uint64) { c.countInFlow(nil, flows.Counts{Dropped: n}) }
 
-// countGivenUp counts a message that has reached max_deliver.
-func (c *Consumer) countGivenUp(client *core.ClientIdentity) {
-	if c.isInFlows() {
-		c.env.Account.NoteFact(flows.Fact{FactKey: flows.FactKey{Kind: flows.FactGivenUp, Stream: c.env.Stream, Consumer: c.name}, Count: 1})
-		c.countInFlow(client, flows.Counts{Dropped: 1})
-	}
-}
-
 // countInFlow adds counts to the flow of the client that has had the message, which may be nil.
 func (c *Consumer) countInFlow(client *core.ClientIdentity, counts flows.Counts) {
 	if !c.isInFlows() || !c.env.Account.Broker().FlowCollector().IsOn() {

@@ -42,6 +42,15 @@ func (c *Consumer) feedsCopy() bool {
 	return c.cfg.FlowControl && (IsForMirrorOrSource(c.cfg) || c.push.flowResponsesAreAcks())
 }
 
+// FeedsCopyElsewhere reports whether the consumer's client is a mirror or source that is not known to be in the
+// stream's account and domain.
+func (c *Consumer) FeedsCopyElsewhere() bool {
+	get := func(key string) string {
+		return cmp.Or(c.cfg.Metadata["_nats.mirror."+key], c.cfg.Metadata["_nats.src."+key])
+	}
+	return c.feedsCopy() && (get("acc") != c.env.Account.Name() || get("domain") != c.env.Domain)
+}
+
 // maxUnconfirmedCopies limits pushState.unconfirmedCopies.
 const maxUnconfirmedCopies = 2048
 
@@ -69,7 +78,9 @@ func (p *pushState) reportCopies(header []byte, lastSeq uint64) {
 	report := event.ParseCopyReport(string(protocol.HeaderValue(header, event.CopyReportHeader)))
 	p.unconfirmedCopies = slices.DeleteFunc(p.unconfirmedCopies, func(seq uint64) bool {
 		if seq <= lastSeq {
-			p.c.stream.Observe(p.c, report.EventOf(seq))
+			e := report.EventOf(seq)
+			e.IsLast = protocol.HeaderValue(header, event.LastCopyHeader) != nil
+			p.c.stream.Observe(p.c, e)
 		}
 		return seq <= lastSeq
 	})

@@ -84,6 +84,7 @@ func (c *Consumer) addIncidents(f *diagnosis.Facts, asker disclosure.Asker) {
 		f.Losses, f.Reset = slices.Clone(in.losses), in.reset
 	}
 	f.GivenUpLately, f.Terminated = c.describeEndings(event.GivenUp, asker), c.describeEndings(event.Terminated, asker)
+	f.Failed, f.GivenUpSince = new(c.CountFailed()), timeOrZero(c.Marks().GivenUpSince)
 	f.ReplayDue = timeOrZero(c.replay.dueAt)
 	f.IsRateLimited = c.cfg.RateLimit > 0 && c.push.rateHeldUntil > c.env.Clock.Real.Now()-int64(time.Second)
 	for _, p := range c.pulls.list {
@@ -106,7 +107,7 @@ func (c *Consumer) describeEndings(kind event.Kind, asker disclosure.Asker) (d d
 	o, since := &c.observer, c.env.Clock.Now()-int64(diagnosis.RareMemory)
 	var last *event.Ending
 	for i := range o.Endings {
-		if e := &o.Endings[i]; e.Is(kind) && e.Time > since {
+		if e := &o.Endings[i]; e.Is(kind) && e.Time > since && event.EndOf(c.Marks().Find(e.Seq).Outcome) == kind {
 			d.Count, last = d.Count+1, e
 		}
 	}
@@ -115,7 +116,7 @@ func (c *Consumer) describeEndings(kind event.Kind, asker disclosure.Asker) (d d
 		d.Seq, d.Deliveries = last.Seq, last.Deliveries
 		d.Client = event.ShowClient(last.Client, asker)
 		d.IsByPlainNak = last.After == event.Failure{Kind: event.Nak}
-		d.IsPartial = !o.Unknown.IsEmpty() || (o.EndingsForgottenUpTo > 0 && o.Endings[0].Time > since)
+		d.IsPartial = o.EndingsForgottenUpTo > 0 && o.Endings[0].Time > since
 	}
 	return d
 }

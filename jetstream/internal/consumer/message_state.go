@@ -20,10 +20,10 @@ const RemovedAfterDelivery = "it was delivered and then removed, and may have be
 // StateOfMessage returns what the consumer has done with the message at seq. subj is the message's subject, or nil if
 // the message is gone. Call it on the stream's goroutine. [I-21]
 func (c *Consumer) StateOfMessage(seq uint64, subj []byte) api.ConsumerMessageState {
-	st := c.state.State()
-	s := api.ConsumerMessageState{Name: c.name}
-	p, isPending := st.GetPending(seq)
-	switch e := c.observer.FindEnding(seq); {
+	st, x := c.state.State(), c.Marks().Find(seq)
+	s := api.ConsumerMessageState{Name: c.name, Retrying: x.IsRetried && subj != nil}
+	isAhead := seq > st.Delivered.Stream && seq >= c.startSeq
+	switch p, isPending := st.GetPending(seq); {
 	case isPending:
 		m := c.describePending(p, disclosure.Operator())
 		s.State = api.StateUnacknowledged
@@ -31,92 +31,118 @@ func (c *Consumer) StateOfMessage(seq uint64, subj []byte) api.ConsumerMessageSt
 		s.Time = m.FirstDelivered
 		s.NextDelivery = m.NextDelivery
 		s.Holder = m.Holder
-	case e != nil && seq <= st.Delivered.Stream:
-		c.describeEnding(&s, e)
-	case st.Redelivered[seq] > 0: // only giving up leaves the count of a message that is not pending
-		s.State, s.Deliveries = api.StateMaxDeliveries, st.Redelivered[seq]
-	case subj != nil && !c.MatchesSubject(subj):
-		s.State = api.StateFiltered
-	case seq < c.startSeq:
-		s.State, s.Detail = api.StateBeforeStart, fmt.Sprintf("it starts at sequence %d", c.startSeq)
-		wasReset := c.incidents != nil && !c.incidents.reset.At.IsZero()
-		s.Skipped = (wasReset && seq >= c.incidents.reset.From) || (subj != nil && c.cfg.DeliverPolicy == api.DeliverAll)
-		if c.cfg.DeliverPolicy != api.DeliverAll {
-			s.Detail += fmt.Sprintf(", and its deliver_policy is %s", c.cfg.DeliverPolicy)
-		} else if !wasReset {
-			// Only a reset could move the start, and one of an earlier term is forgotten.
-			s.Detail = fmt.Sprintf("the consumer was created at %s, and the message was gone by then", c.created.UTC().Format(time.RFC3339))
-			if c.evidence.resumedAt != 0 {
-				s.Detail += ", unless a reset has skipped it"
-			}
-		}
-	case seq > st.Delivered.Stream || c.observer.Passed.Has(seq):
-		c.describeUndelivered(&s, seq, subj == nil)
+	case event.EndOf(x.Outcome) != 0, x.Outcome == store.OutcomeDismissed:
+		c.describeEnding(&s, seq, x)
+	case subj == nil:
+		c.describeGone(&s, seq, x.Outcome)
+	case isAhead && c.MatchesSubject(subj) && (x.Outcome == 0 || seq >= c.nextSeq):
+		c.describeUndelivered(&s, seq)
 	default:
-		c.describeFinished(&s, seq, subj == nil)
+		c.describeStored(&s, seq, subj, x.Outcome)
 	}
-	if s.State == api.StateFiltered {
+	if s.State == api.StateFiltered && s.Detail == "" {
 		s.Filters = c.cfg.Filters()
 	}
 	return s
 }
 
-func (c *Consumer) describeEnding(s *api.ConsumerMessageState, e *event.Ending) {
-	if e.Kind == 0 {
-		s.State, s.Detail = api.StateSettled, "it was given up or terminated once, and then the consumer went back to it"
-		return
-	}
-	s.Time, s.Deliveries = new(clock.UnixTime(e.Time)), e.Deliveries
-	if e.After.Kind == event.TimedOut {
-		s.LastFailure = api.FailedByTimeout
-	}
-	switch {
-	case e.IsAcked && e.Kind == event.Removed:
-		s.State, s.Detail = api.StateAcknowledged, "after the stream had removed it"
-		return
-	case e.IsAcked:
-		s.State, s.Detail = api.StateAcknowledged, "late, after the consumer had given it up"
-		return
-	case e.Kind == event.Terminated:
-		s.State, s.Reason = api.StateTerminated, e.Reason
-	case e.Kind == event.Removed:
-		s.State, s.Missed = api.StateTerminated, true
-		s.Detail = RemovedAfterDelivery
-	default:
+// describeEnding describes a message whose deliveries have ended without an acknowledgement, as its mark x says.
+func (c *Consumer) describeEnding(s *api.ConsumerMessageState, seq uint64, x store.Mark) {
+	s.State, s.Deliveries = api.StateTerminated, uint64(x.Deliveries)
+	switch x.Outcome {
+	case store.OutcomeGivenUp:
 		s.State = api.StateMaxDeliveries
+	case store.OutcomeRemovedPending:
+		s.State, s.Missed = api.StateUnacknowledged, true
+		s.Detail = RemovedAfterDelivery
+	case store.OutcomeDismissed:
+		s.Dismissed = true
+	}
+	e := c.observer.FindEnding(seq)
+	if x.Outcome == store.OutcomeDismissed || !e.Is(event.EndOf(x.Outcome)) {
+		return
+	}
+	s.Deliveries, s.Reason = e.Deliveries, e.Reason
+	s.Holder = event.ShowClient(e.Client, disclosure.Operator())
+	if e.Kind != event.Removed {
+		s.Time = new(clock.UnixTime(e.Time))
 	}
 	if e.After.Kind == event.Nak {
 		s.LastFailure, s.Detail = api.FailedByNak, "the client refused the last one with NAK"
 	} else if e.After.Kind == event.TimedOut {
-		s.Detail = "no acknowledgement of the last one arrived in time; the ack wait is " + c.ackWait(e.Deliveries).String()
+		s.LastFailure = api.FailedByTimeout
+		s.Detail = "no acknowledgement of the last one arrived in time; the ack wait is " + c.ackWait(seq, e.Deliveries).String()
 	}
-	s.Holder = event.ShowClient(e.Client, disclosure.Operator())
 }
 
-// describeUndelivered describes a message that the consumer has not delivered, and that matches its filter unless it is
-// gone.
-func (c *Consumer) describeUndelivered(s *api.ConsumerMessageState, seq uint64, isGone bool) {
-	o, isPassed := &c.observer, seq <= c.state.State().Delivered.Stream
-	hasFilter := !slices.Contains(c.Filters(), ">")
-	mayBeSkipped := seq <= max(o.SkippedUpTo, c.lastPerSubjectEnd)
+// describeStored describes a stored message that the consumer will not deliver, and whose outcome may be 0.
+func (c *Consumer) describeStored(s *api.ConsumerMessageState, seq uint64, subj []byte, o store.Outcome) {
+	isMeant := c.wasMeantFor(seq, subj)
+	hasHadTurn := seq <= c.reached() && o != store.OutcomeSkipped && c.matchedAtItsTurn(seq, subj)
 	switch {
-	case isGone && hasFilter && !mayBeSkipped && seq > o.MissedUpTo:
+	case !isMeant && !hasHadTurn:
 		s.State = api.StateFiltered
-	case isGone:
-		*s = c.DescribeMissed(mayBeSkipped || !c.MatchesAllSubjects())
-	case seq <= c.lastPerSubjectEnd && (isPassed || !c.lastPerSubjectSeqs.has(seq)):
-		s.State, s.Detail = api.StateBeforeStart, "the consumer began with the last message of each subject"
-	case isPassed || seq < c.nextSeq:
-		s.State, s.Detail = api.StateBeforeStart, "the consumer was reset past it, had another filter then, or could not read it"
+		if c.MatchesSubject(subj) {
+			s.Detail = "the filter has been changed since the message arrived"
+		}
+	case o == store.OutcomeSkipped:
+		s.State, s.Detail = api.StateBeforeStart, "the consumer was reset past it, was created again, or could not read it"
 		s.Skipped = true
+	case seq < c.startSeq && c.cfg.DeliverPolicy != api.DeliverAll:
+		c.describeBeforeStart(s)
+	case !hasHadTurn:
+		s.State, s.Detail = api.StateBeforeStart, "the consumer got another filter while the message waited"
+		s.Skipped = true
+	case seq <= c.lastPerSubjectEnd && c.observer.Passed.Has(seq):
+		s.State, s.Detail = api.StateBeforeStart, beforeLastPerSubject
+	default:
+		c.describeFinished(s, seq, o, seq <= c.lastPerSubjectEnd)
+	}
+}
+
+// describeGone describes a removed message whose outcome may be 0, but is not that of a delivery.
+func (c *Consumer) describeGone(s *api.ConsumerMessageState, seq uint64, o store.Outcome) {
+	isUndelivered := seq > c.reached() || (c.observer.Passed.Has(seq) && seq > c.Marks().Reached)
+	mayBeUnwanted := c.mayHaveSkipped(seq) || !c.MatchesAllSubjects()
+	switch {
+	case o == store.OutcomeRemoved, o == store.OutcomeSkipped:
+		*s = c.DescribeMissed(mayBeUnwanted)
+	case seq < c.startSeq:
+		c.describeBeforeStart(s)
+	case seq > c.reached() && c.mayHaveMissed(seq):
+		*s = c.DescribeMissed(mayBeUnwanted)
+	case c.wasRefilteredWhileWaiting(seq) && (isUndelivered || c.observer.Passed.MayHave(seq)):
+		*s = c.DescribeMissed(true)
+	case isUndelivered && o == 0 && seq > c.Marks().ForgottenUpTo && !slices.Contains(c.Filters(), ">") && seq > c.lastPerSubjectEnd:
+		s.State = api.StateFiltered
+	case isUndelivered:
+		*s = c.DescribeMissed(mayBeUnwanted)
+	default:
+		c.describeFinished(s, seq, o, seq < c.wantsAllFrom() && (mayBeUnwanted || seq <= c.Marks().HolesUpTo || c.stream.Config().Mirror != nil))
+	}
+}
+
+const beforeLastPerSubject = "the consumer began with the last message of each subject"
+
+func (c *Consumer) describeBeforeStart(s *api.ConsumerMessageState) {
+	s.State = api.StateBeforeStart
+	s.Detail = fmt.Sprintf("it starts at sequence %d, and its deliver_policy is %s", c.startSeq, c.cfg.DeliverPolicy)
+	if c.cfg.DeliverPolicy == api.DeliverAll {
+		s.Detail = fmt.Sprintf("the consumer was created at %s, and the message was gone by then", c.created.UTC().Format(time.RFC3339))
+	}
+}
+
+// describeUndelivered describes a stored message that is ahead of the consumer, and that matches its filter.
+func (c *Consumer) describeUndelivered(s *api.ConsumerMessageState, seq uint64) {
+	switch {
+	case seq <= c.lastPerSubjectEnd && !c.lastPerSubjectSeqs.has(seq):
+		s.State, s.Detail = api.StateBeforeStart, beforeLastPerSubject
+		return
 	case seq <= c.lastPerSubjectEnd:
 		s.State, s.Ahead = api.StateWaiting, c.lastPerSubjectSeqs.countBefore(seq)
 	default:
 		s.State = api.StateWaiting
 		s.Ahead, s.AheadAtMost = c.countAhead(seq)
-	}
-	if s.State != api.StateWaiting || isGone {
-		return
 	}
 	if c.Paused() {
 		s.Detail = "the consumer is paused"
@@ -151,28 +177,19 @@ func (c *Consumer) countAhead(seq uint64) (n uint64, isBound bool) {
 	return bound, true
 }
 
-// describeFinished describes a message behind the consumer's position of which there is no record.
-func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isGone bool) {
+// describeFinished describes a message behind the consumer's position whose outcome is 0 or unknown. mayBeUnwanted is
+// set if the consumer may have had a good reason not to deliver it.
+func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, outcome store.Outcome, mayBeUnwanted bool) {
 	o := &c.observer
-	isInherited := o.Inherited.Has(seq)
-	mayBePassed := !isInherited && o.Passed.MayHave(seq) && (isGone || seq <= max(o.SkippedUpTo, c.lastPerSubjectEnd))
-	s.State = api.StateSettled
 	switch {
-	case isGone && o.Abandoned.Has(seq):
-		s.State = api.StateUnacknowledged
-		s.Missed = true
-		s.Detail = RemovedAfterDelivery
-	case o.Unknown.MayHave(seq) && !isInherited:
-		s.Detail = "that was before the last restart or change of leader"
-	case o.Abandoned.MayHave(seq):
-		s.Detail = "a reset or purge may have ended the wait for its acknowledgement"
-	case seq <= o.EndingsForgottenUpTo:
-		s.Detail = "too many messages were given up or terminated since"
-	case mayBePassed:
-		s.Detail = "the consumer may have passed over it"
+	case outcome == store.OutcomeUnknown:
+		c.describeSettled(s, "that was under a server that kept no record of it")
+		return
+	case seq <= c.Marks().ForgottenUpTo:
+		c.describeSettled(s, "too many messages were left unacknowledged since")
+		return
 	case c.cfg.AckPolicy == api.AckNone:
-		s.State = api.StateAcknowledged
-		s.Implied = true
+		s.State, s.Implied = api.StateAcknowledged, true
 		s.Detail = "by its delivery, because ack_policy is none"
 	default:
 		s.State, s.Implied = api.StateAcknowledged, c.cfg.AckPolicy == api.AckAll
@@ -180,20 +197,25 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 			s.Holder = event.ShowClient(o.FindHolder(seq), disclosure.Operator())
 		}
 	}
-	// The state keeps a given-up message while the stream has it, unless max_deliver is 1 on a limits stream; see
-	// stopRedelivery.
-	mayBeGivenUp := isGone || (c.cfg.MaxDeliver <= 1 && c.stream.Config().Retention == api.LimitsRetention)
-	if s.State != api.StateSettled {
-		return
+	if e := o.FindEnding(seq); e != nil && e.IsAcked {
+		s.Time, s.Deliveries = new(clock.UnixTime(e.Time)), e.Deliveries
+		s.Implied, s.Holder = false, nil
+		s.Detail = "late, after the consumer had given it up"
+		if e.Kind == event.Removed {
+			s.Detail = "after the stream had removed it"
+		} else if e.After.Kind == event.TimedOut {
+			s.LastFailure = api.FailedByTimeout
+		}
+	} else if mayBeUnwanted && o.Passed.MayHave(seq) && !o.Inherited.Has(seq) {
+		s.Uncertain, s.Detail = true, "unless it was not meant for this consumer"
 	}
-	started := c.created.UTC()
+}
+
+func (c *Consumer) describeSettled(s *api.ConsumerMessageState, why string) {
+	s.State, s.Detail = api.StateSettled, why
+	s.Started = new(c.created.UTC())
 	if in := c.incidents; in != nil && !in.reset.At.IsZero() {
-		started = in.reset.At.UTC()
-	}
-	if mayBeGivenUp {
-		s.Started = &started
-	} else {
-		s.StartedIfTerminated = &started
+		s.Started = new(in.reset.At.UTC())
 	}
 }
 

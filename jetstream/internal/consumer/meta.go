@@ -44,6 +44,9 @@ func (c *Consumer) MoveStateToStore() error {
 // left its state on disk. That state is replaced first, and the metadata is written second. In the opposite order, a
 // crash between the writes would make the new consumer resume from the old position and skip messages. [J-73]
 func (c *Consumer) saveInitialState(st *store.ConsumerState) error {
+	if !c.mayStoreMarks() {
+		c.unstoredMarks, st.Marks = st.Marks, nil
+	}
 	if c.IsVolatile() { // a proposal would cost the stream a commit, although nothing in its store changes
 		reset := StateChange{Kind: Reset, State: st}
 		reset.Apply(c.state)

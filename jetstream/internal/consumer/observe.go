@@ -43,7 +43,7 @@ func (c *Consumer) observeWith(e *event.Event, p store.Pending, isPending bool) 
 		c.recordFailure(e.Seq, len(c.cfg.BackOff) == 0)
 		c.countInFlow(e.Client, flows.Counts{Errors: 1, Failures: flows.Failures{TimedOut: 1}})
 	case event.GivenUp:
-		c.countGivenUp(e.Client)
+		c.countInFlow(e.Client, flows.Counts{Dropped: 1, Failures: flows.Failures{GivenUp: 1}})
 	}
 	c.stream.Observe(c, *e)
 }
@@ -63,7 +63,7 @@ type Sending struct {
 // reportSending follows a successful Deliver or Push of the message in c.record.
 func (c *Consumer) reportSending(d delivery, to *inbox) {
 	if d.count > 1 {
-		c.observer.NoteRedelivery(d.seq, c.env.Clock.Now())
+		c.observer.NoteRedelivery(d.seq, d.count, c.env.Clock.Now())
 	}
 	c.stream.ReportReceiver(c.needsCommit(d), c, Sending{&c.record, d, c.record.Time, to.client})
 }
@@ -92,7 +92,7 @@ func (c *Consumer) isMereListener(sub *core.Subscription) bool {
 // recordAckTime checks whether an acknowledgement has come after its ack wait. p is its message, if that is pending.
 // [I-10]
 func (c *Consumer) recordAckTime(e *event.Event, p store.Pending, isPending bool) {
-	took, wait := e.Took, c.ackWait(e.Delivery)
+	took, wait := e.Took, c.ackWait(e.Seq, e.Delivery)
 	isHarmful := e.After.Kind != 0
 	if isPending {
 		sinceLast := time.Duration(c.env.Clock.Now() - p.Time) // +WPI moves that time

@@ -22,13 +22,16 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig, p Preparation
 	}
 	c.findInitialPosition(p)
 	c.exclusiveSeq = c.findExclusiveSeq()
-	if err := c.saveInitialState(stateStartingAt(c.startSeq)); err != nil {
+	st := stateStartingAt(c.startSeq)
+	st.Marks = c.newMarks()
+	if err := c.saveInitialState(st); err != nil {
 		return nil, err
 	}
 	c.nextSeq = c.startSeq
 	if err := c.startTimersAndSubscribe(); err != nil {
 		return c, err
 	}
+	c.storeMarks()
 	if c.Paused() {
 		c.publishPauseAdvisory(true)
 	}
@@ -47,7 +50,9 @@ func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 	if st.Delivered.Stream == 0 && c.startSeq > 1 {
 		c.resetToStartAt(c.startSeq)
 	}
-	if clamped := st.Clone(); clamped.Clamp(max(env.Messages.State().LastSeq, c.startSeq-1)) {
+	if lastSeq := max(env.Messages.State().LastSeq, c.startSeq-1); st.Delivered.Stream > lastSeq {
+		clamped := st.Clone()
+		clamped.Clamp(lastSeq)
 		c.propose(StateChange{Kind: Reset, State: &clamped})
 	}
 	c.expectLostDeliveries()
@@ -94,12 +99,18 @@ func stateStartingAt(seq uint64) *store.ConsumerState {
 
 // startFromStoredState starts the consumer at the position in its state.
 func (c *Consumer) startFromStoredState() error {
+	var inferred *store.Marks
+	if !c.HasStoredMarks() && c.unstoredMarks == nil {
+		inferred = c.newMarks()
+		c.unstoredMarks = inferred
+	}
 	c.restartEvidence()
 	c.resumeFromState()
 	if err := c.startTimersAndSubscribe(); err != nil {
 		return err
 	}
-	c.recallOutcomes()
+	c.recallOutcomes(inferred)
+	c.storeMarks()
 	c.redelivery.resumeAckWaits(c)
 	return nil
 }
@@ -134,7 +145,8 @@ func (c *Consumer) startTimersAndSubscribe() error {
 	c.backlog.retryTimer.Fire = func(int64) { c.retryBacklogged() }
 	c.deferred.timer.Fire = func(int64) { c.proposeDeferred() }
 	c.readRetryTimer.Fire = func(int64) { c.stream.WakeConsumer(c) }
-	c.observer.BeginTerm(c.env.Messages.State())
+	c.storeMarksTimer.Fire = func(int64) { c.storeMarks() }
+	c.observer.BeginTerm(c.startSeq)
 	c.beginActivity()
 	c.redelivery.init(c)
 	c.pulls.init(c)
@@ -238,7 +250,7 @@ func (c *Consumer) Close() bool {
 	c.withdrawCount()
 	c.notifyIfLostWithLeader()
 	c.Unsubscribe()
-	for _, t := range []*clock.Timer{&c.idleTimer, &c.pauseTimer, &c.readRetryTimer, &c.backlog.retryTimer, &c.deferred.timer} {
+	for _, t := range []*clock.Timer{&c.idleTimer, &c.pauseTimer, &c.readRetryTimer, &c.backlog.retryTimer, &c.deferred.timer, &c.storeMarksTimer} {
 		c.env.Clock.StopTimer(t)
 	}
 	c.redelivery.stop(c)

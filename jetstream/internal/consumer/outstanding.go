@@ -23,7 +23,7 @@ func (c *Consumer) Outstanding() Outstanding {
 	if c.cfg.AckPolicy == api.AckNone || IsForMirrorOrSource(c.cfg) {
 		return o
 	}
-	isReady := !c.isAtMaxAckPending() && c.numPending() > 0
+	isReady := !c.isAtMaxAckPending() && c.numPending()+c.countWaitingRetries() > 0
 	c.state.State().EachPending(func(p store.Pending) bool {
 		if _, queued := c.redelivery.queued[p.StreamSeq]; queued {
 			isReady = true

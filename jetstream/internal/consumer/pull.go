@@ -142,7 +142,7 @@ func (c *Consumer) noWaitErrorStatus(r *pullRequest) string {
 	if !r.NoWait {
 		return ""
 	}
-	left := c.numPending() + c.redelivery.countQueued(c)
+	left := c.numPending() + c.countWaitingRetries() + c.redelivery.countQueued(c)
 	taken := c.pulls.numRequestedMessages()
 	switch {
 	case left == 0 && r.Expires == 0:
@@ -239,10 +239,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 		return
 	}
 	seq := c.state.State().Delivered.Consumer + 1
-	pending := c.numPending()
-	if d.count == 1 && pending > 0 {
-		pending--
-	}
+	pending := c.countPendingAfter(d)
 	header, payload := c.deliveryHeaderAndPayload()
 	id, header := q.pin.addPinHeader(c, p, header)
 	reply := c.ackSubject(c.ackAddressFor(p.reply), d, seq, pending)

@@ -199,10 +199,7 @@ func (p *pushState) burstBytes() int64 {
 func (p *pushState) send(d delivery) bool {
 	c := p.c
 	seq := c.state.State().Delivered.Consumer + 1
-	pending := c.numPending()
-	if d.count == 1 && pending > 0 {
-		pending--
-	}
+	pending := c.countPendingAfter(d)
 	header, payload := c.deliveryHeaderAndPayload()
 	reply := c.ackSubject(c.ackAddressFor(p.subject), d, seq, pending)
 	size := len(c.record.Subject) + len(reply) + len(header) + len(payload)

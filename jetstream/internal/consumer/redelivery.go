@@ -1,7 +1,6 @@
 package consumer
 
 import (
-	"errors"
 	"slices"
 	"time"
 
@@ -44,10 +43,10 @@ func (r *redeliveryState) resumeAckWaits(c *Consumer) {
 	}
 }
 
-// ackWait returns how long the consumer waits for an acknowledgement after the nth delivery of a message.
-func (c *Consumer) ackWait(n uint64) time.Duration {
+// ackWait returns how long the consumer waits for an acknowledgement after the nth delivery of the message at seq.
+func (c *Consumer) ackWait(seq, n uint64) time.Duration {
 	if b := c.cfg.BackOff; len(b) > 0 {
-		return b[min(max(n, 1), uint64(len(b)))-1] // n may come from a client
+		return b[min(max(c.countAttempts(seq, n), 1), uint64(len(b)))-1] // n may come from a client
 	}
 	return c.cfg.AckWait
 }
@@ -62,7 +61,7 @@ func (c *Consumer) countDeliveries(seq uint64) uint64 {
 
 // startAckWait makes sure that the redelivery timer fires when the ack wait of delivery d ends.
 func (r *redeliveryState) startAckWait(c *Consumer, d delivery, now int64) {
-	if w := c.ackWait(d.count); w > 0 {
+	if w := c.ackWait(d.seq, d.count); w > 0 {
 		r.scheduleScan(c, store.Later(now, w))
 	}
 }
@@ -79,7 +78,7 @@ func (r *redeliveryState) scheduleScan(c *Consumer, at int64) {
 // delivery time, so the change survives a restart. mark is nakDelayBit or 0.
 func (r *redeliveryState) postpone(c *Consumer, seq uint64, at, mark int64) {
 	delete(c.deferred.giveUps, seq)
-	shifted := at - int64(c.ackWait(c.countDeliveries(seq)))
+	shifted := at - int64(c.ackWait(seq, c.countDeliveries(seq)))
 	c.setDeliveryTime(seq, shifted&^nakDelayBit|mark)
 	// Repeated postponements of one message must not fill the heap.
 	if n := len(r.deadlines); n == 0 || n > 2*c.state.State().NumPending() {
@@ -92,7 +91,7 @@ func (r *redeliveryState) postpone(c *Consumer, seq uint64, at, mark int64) {
 
 // dueAt returns when a pending message is due for redelivery, or 0 if it is never redelivered.
 func (r *redeliveryState) dueAt(c *Consumer, p store.Pending) int64 {
-	if w := c.ackWait(c.countDeliveries(p.StreamSeq)); w > 0 {
+	if w := c.ackWait(p.StreamSeq, c.countDeliveries(p.StreamSeq)); w > 0 {
 		return store.Later(c.deferred.deliveryTime(p)&^nakDelayBit, w)
 	}
 	return 0
@@ -190,7 +189,7 @@ func (r *redeliveryState) queueOrGiveUp(c *Consumer, seq uint64, how event.Failu
 
 // hasReachedMaxDeliver reports whether a pending message may not be delivered again.
 func (c *Consumer) hasReachedMaxDeliver(seq uint64) bool {
-	return c.cfg.MaxDeliver > 0 && c.countDeliveries(seq) >= uint64(c.cfg.MaxDeliver)
+	return c.cfg.MaxDeliver > 0 && c.countAttempts(seq, c.countDeliveries(seq)) >= uint64(c.cfg.MaxDeliver)
 }
 
 // applyMaxDeliver gives up on the queued messages that have reached max_deliver, which an update may have lowered. They
@@ -214,6 +213,9 @@ func (c *Consumer) stopRedelivery(seq uint64, how event.Failure) {
 	// delivery: the count marks the message as still needed, so the stream keeps it for dead-letter handlers.
 	remember := n > 1 || c.stream.Config().Retention != api.LimitsRetention
 	c.observe(event.Event{Kind: event.GivenUp, After: how, Seq: seq, Time: c.env.Clock.Now()})
+	if _, isPending := c.state.State().GetPending(seq); isPending {
+		c.markFailed(seq, n, store.OutcomeGivenUp)
+	}
 	if c.propose(StateChange{Kind: GiveUp, Seq: seq, Flag: remember}) == 0 {
 		return
 	}
@@ -236,14 +238,13 @@ func (r *redeliveryState) loadNext(c *Consumer) (delivery, bool) {
 		switch {
 		case err == nil:
 			return delivery{seq, c.countDeliveries(seq) + 1}, true
-		case errors.Is(err, store.ErrReplicasUnavailable), !errors.Is(err, store.ErrDeleted) &&
-			!errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrLost):
+		case !IsGoneForGood(err):
 			c.scheduleReadRetry()
 			return delivery{}, false
 		}
 		r.pop()
 		c.observe(event.Event{Kind: event.Removed, Seq: seq, Time: c.env.Clock.Now(), Detail: string(api.RemovedByUnknown)})
-		c.terminate(seq, "")
+		c.terminate(seq, "", store.OutcomeRemovedPending)
 	}
 	return delivery{}, false
 }

@@ -59,7 +59,7 @@ func (c *Consumer) AdvanceAfterPurge(filter string, firstSeq uint64, findFirstMa
 	if firstSeq <= c.nextSeq || firstSeq <= st.Delivered.Stream+1 {
 		return
 	}
-	c.observer.NoteAdvance(firstSeq)
+	c.markPassed(firstSeq)
 	// A delivery that needs no acknowledgement moves the ack floor too. A new state would list all that has reached
 	// max_deliver.
 	c.propose(StateChange{Kind: Deliver, Flag: true, Delivery: store.Delivery{ConsumerSeq: st.Delivered.Consumer, StreamSeq: firstSeq - 1}})
@@ -75,7 +75,7 @@ func (c *Consumer) FiltersOverlap(otherFilter string) bool {
 // HasUnackedUpTo reports whether a message up to lastSeq may be unacknowledged or may have reached max_deliver.
 func (c *Consumer) HasUnackedUpTo(lastSeq uint64) bool {
 	st := c.state.State()
-	return (st.NumPending() > 0 && st.AckFloor.Stream < lastSeq) || len(st.Redelivered) > 0
+	return st.HasPendingBetween(0, lastSeq) || len(st.Redelivered) > 0
 }
 
 // UpdateAfterRemoval updates the consumer after a message was removed from the stream. The message may have been
@@ -86,9 +86,14 @@ func (c *Consumer) UpdateAfterRemoval(r store.Removal) api.UnhandledState {
 		return ""
 	}
 	c.lastRemovedSeq = r.Seq
-	if r.Seq >= c.nextSeq {
-		c.observer.NoteMissed(r.Seq)
+	state := c.applyRemoval(r)
+	if state != "" && r.Seq >= c.nextSeq {
+		c.noteMissed(r.Seq, r.Seq)
 	}
+	return state
+}
+
+func (c *Consumer) applyRemoval(r store.Removal) api.UnhandledState {
 	switch {
 	case r.Seq < c.nextSeq:
 		if c.forgetDelivery(r.Seq, r.Purged) {
@@ -156,9 +161,11 @@ func (c *Consumer) UpdateAfterUnlistedRemovals(firstSeq, lastSeq uint64, purged 
 	// The count of a consumer that is past the removals still holds. Counting from the middle of a stream may read all
 	// later indexes. [I-11]
 	if lastSeq >= c.nextSeq {
+		if _, state := c.FirstWaitingSeq(); state != "" {
+			c.noteMissed(c.nextSeq, lastSeq)
+		}
 		c.pending.known, c.pending.wasOutdated = false, true
 	}
-	c.observer.NoteMissed(lastSeq)
 	if lastSeq < firstSeq {
 		c.forgetDeliveriesBefore(lastSeq+1, purged)
 		return
@@ -212,7 +219,7 @@ func (c *Consumer) forgetDelivery(seq uint64, purged bool) bool {
 	if !pending && !gaveUp {
 		return false
 	}
-	// The store logs acknowledgements in order as one, so these need no room.
+	// The store logs those that are dropped in order as one, so these need no room.
 	isOldest := pending && !st.HasPendingBetween(0, seq-1)
 	if isOldest || c.stream.HasRoomForChanges() {
 		c.dropDelivery(seq, purged)
@@ -227,13 +234,14 @@ func (c *Consumer) dropDelivery(seq uint64, purged bool) {
 	_, pending := c.state.State().GetPending(seq)
 	if pending && !purged {
 		c.observe(event.Event{Kind: event.Removed, Seq: seq, Time: c.env.Clock.Now()})
-		c.terminate(seq, "Unacknowledged message was deleted")
+		c.terminate(seq, "Unacknowledged message was deleted", store.OutcomeRemovedPending)
 		return
 	}
 	if pending {
-		c.observer.NoteAbandoned(seq)
+		c.dropRemoved(seq)
+	} else {
+		c.propose(StateChange{Kind: Ack, Seq: seq})
 	}
-	c.propose(StateChange{Kind: Ack, Seq: seq})
 	c.stream.WakeConsumer(c)
 }
 
@@ -258,7 +266,7 @@ func (c *Consumer) MayNeedMessage(seq uint64) bool {
 	}
 	// A message that has reached max_deliver stays in the stream. [jetstream-consumers.md 12]
 	_, gaveUp := st.Redelivered[seq]
-	return gaveUp
+	return gaveUp || c.Marks().Find(seq).IsRetried
 }
 
 // IsDoneWithMessage reports whether the consumer of a work queue is known to have finished a message. Being behind its

@@ -46,6 +46,7 @@ func (c *Consumer) UpdateAfterRemovals(
 		}
 		if p.has(seq) && l.remove(seq, seq) {
 			c.decrementPendingCount()
+			c.noteMissed(seq, seq)
 			lastSeq, n = seq, n+1
 			unhandled(seq, false)
 		}
@@ -70,10 +71,10 @@ func (c *Consumer) subtractRemoved(byFilter []*FilterRemovals) (lastSeq, n uint6
 			continue
 		}
 		last := seqs[len(seqs)-1]
-		c.observer.NoteMissed(last)
 		if last < from {
 			continue
 		}
+		c.noteMissed(seqs[countBelow(seqs, from)], last)
 		lastSeq, n = max(lastSeq, last), n+uint64(len(seqs)-countBelow(seqs, from))
 		// A message that matches two filters is counted twice.
 		if len(affected) == maxComparedFilters || slices.ContainsFunc(affected, func(other string) bool { return subject.Overlaps(other, filter) }) {

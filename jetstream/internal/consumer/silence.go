@@ -60,7 +60,7 @@ func (c *Consumer) recordFailure(seq uint64, isHasty bool) {
 	if !isHasty && e.loopingSeq == seq {
 		e.loopingSeq = 0
 	}
-	if isHasty && c.countDeliveries(seq) >= diagnosis.MinFailures && !c.isLooping() {
+	if isHasty && c.countAttempts(seq, c.countDeliveries(seq)) >= diagnosis.MinFailures && !c.isLooping() {
 		e.loopingSeq = seq
 	}
 }
@@ -82,6 +82,9 @@ func (c *Consumer) addSilence(f *diagnosis.Facts) {
 	f.Silence = diagnosis.Silence{Client: time.Duration(now - c.activity.client), Progress: time.Duration(now - c.activity.progress)}
 	if f.Waiting == 0 {
 		return
+	}
+	if c.countWaitingRetries() > 0 {
+		c.addWait(f, c.retry.since)
 	}
 	from := max(c.nextSeq, c.lastPerSubjectSeqs.first())
 	var next store.Record

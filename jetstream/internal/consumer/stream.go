@@ -107,6 +107,8 @@ type Env struct {
 	// MaxAckPending returns the server's or account's limit on a consumer's max_ack_pending, or 0 if there is no
 	// limit.
 	MaxAckPending func() int
+	// MayStoreMarks reports whether all servers that may get the stream can read store.Marks.
+	MayStoreMarks func() bool
 	// PullsChanged, if not nil, is called when a pull request starts (isNew) or stops waiting. It must be very cheap.
 	PullsChanged func(isNew bool)
 	// Strays has the pull requests whose clients could not be reached. It is nil on a standalone server.
@@ -132,6 +134,7 @@ type StateChange struct {
 	Seq      uint64               // the message's stream sequence
 	Delivery store.Delivery       // used if Kind is Deliver
 	State    *store.ConsumerState // used if Kind is Reset
+	Marks    *store.MarkChange    // used if Kind is ChangeMarks
 }
 
 // ChangeKind selects the operation that a StateChange performs.
@@ -148,6 +151,8 @@ const (
 	GiveUp
 	// Reset replaces the whole state with StateChange.State.
 	Reset
+	// ChangeMarks applies StateChange.Marks.
+	ChangeMarks
 )
 
 // Apply applies the change to a consumer's state. It returns 1 if the change is an Ack or GiveUp that affected a
@@ -163,6 +168,8 @@ func (ch *StateChange) Apply(to store.Consumer) (count uint64) {
 		done = to.GiveUp(ch.Seq, ch.Flag)
 	case Reset:
 		to.Reset(*ch.State)
+	case ChangeMarks:
+		to.(store.MarkingConsumer).ChangeMarks(*ch.Marks)
 	}
 	if done {
 		return 1

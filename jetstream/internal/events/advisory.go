@@ -42,6 +42,17 @@ type PauseAdvisory struct {
 	Until    time.Time `json:"pause_until"` // zero if no pause time is set
 }
 
+// RetryAdvisory reports that a client has had failed messages delivered again, or has dismissed them.
+type RetryAdvisory struct {
+	Advisory
+	Stream   string          `json:"stream"`
+	Consumer string          `json:"consumer"`
+	Messages uint64          `json:"messages"`
+	FirstSeq uint64          `json:"first_seq,omitempty"`
+	LastSeq  uint64          `json:"last_seq,omitempty"`
+	Client   json.RawMessage `json:"client,omitempty"`
+}
+
 // PinAdvisory reports that a client was pinned or unpinned.
 type PinAdvisory struct {
 	Advisory

@@ -1,4 +1,5 @@
-// Package msgid keeps the message ids of a stream's duplicate window, so that no message is stored twice. [J-23]
+// Package msgid keeps the message ids of a stream's duplicate window, so that no message is stored twice. A stream
+// that removes what is acknowledged keeps the newest ids for longer, so that a search finds a finished job. [J-23]
 //
 // A Set has them in memory, in the order of their arrival. It keeps their texts and not their hashes, so different ids
 // are never duplicates, and a replica of any release can get them in a snapshot. An id takes about 40 bytes, and the

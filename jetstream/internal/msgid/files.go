@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
+	"github.com/midge-nats/midge/trace"
 )
 
 const (
@@ -51,7 +52,7 @@ func (f *Files) pathOf(number uint64) string {
 	return path.Join(f.Dir, fmt.Sprintf("%s%016x%s", filePrefix, number, format.MetaSuffix))
 }
 
-// Load adds to s the saved ids that are in its window at the time now. It leaves out those after lastSeq, whose
+// Load adds to s the saved ids that it holds at the time now. It leaves out those after lastSeq, whose
 // messages the store has lost. It returns what Latest returned when they were saved, or less if some are missing, and
 // whether the next Save should follow at once. The only errors are temporary shortages.
 func (f *Files) Load(s *Set, lastSeq uint64, now int64) (latest int64, isStale bool, err error) {
@@ -76,10 +77,10 @@ func (f *Files) Load(s *Set, lastSeq uint64, now int64) (latest int64, isStale b
 		}
 		x := file{number: number}
 		var hasOldKey bool
-		x.size, hasOldKey, err = f.read(number, &buf, func(id []byte, seq uint64, at int64) {
+		x.size, hasOldKey, err = f.read(number, &buf, func(id []byte, seq uint64, at int64, traceID trace.TraceID) {
 			x.include(extent{seq, seq, at})
-			if seq <= lastSeq && now-at < int64(s.Window) {
-				s.Restore(id, seq, at)
+			if seq <= lastSeq && s.Holds(now-at) {
+				s.Restore(id, seq, at, traceID)
 			}
 		})
 		if vfs.IsShortage(err) {
@@ -109,7 +110,7 @@ var errDamaged = errors.New("the file is damaged")
 
 // read calls visit for each id in a file, up to the first damage. It reports whether a frame is not sealed with the
 // current cipher and key. buf is reusable memory.
-func (f *Files) read(number uint64, buf *[]byte, visit func(id []byte, seq uint64, at int64)) (size int64, hasOldKey bool, err error) {
+func (f *Files) read(number uint64, buf *[]byte, visit visitor) (size int64, hasOldKey bool, err error) {
 	in, err := f.FS.Open(f.pathOf(number))
 	if err != nil {
 		return 0, false, err
@@ -310,11 +311,12 @@ func (f *Files) erase(s *Set) error {
 func (f *Files) eraseFromFile(x *file, seqs []uint64) error {
 	var b batch
 	hasChanged := false
-	_, _, err := f.read(x.number, new([]byte), func(id []byte, seq uint64, at int64) {
+	_, _, err := f.read(x.number, new([]byte), func(id []byte, seq uint64, at int64, traceID trace.TraceID) {
 		if _, isErased := slices.BinarySearch(seqs, seq); isErased && !IsDigest(id) {
-			id, hasChanged = AppendDigest(nil, id), true
+			id, traceID = AppendDigest(nil, id), trace.TraceID{}
+			hasChanged = true
 		}
-		b.add(id, seq, at)
+		b.add(id, seq, at, traceID)
 	})
 	if err != nil || !hasChanged {
 		return err

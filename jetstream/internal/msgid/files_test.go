@@ -13,6 +13,7 @@ import (
 	"github.com/midge-nats/midge/internal/store/format"
 	"github.com/midge-nats/midge/internal/testkit/testutil"
 	"github.com/midge-nats/midge/jetstream/vfs"
+	"github.com/midge-nats/midge/trace"
 )
 
 // idOf returns an id of 64 bytes, of which about 4,000 fill a file.
@@ -118,7 +119,7 @@ func TestErasureReachesTheFiles(t *testing.T) {
 			}
 			expectOnDisk(t, f, want)
 			s, _, _ = load(t, f, 10_000)
-			if seq, _ := s.Find(idOf(5000), 0); seq != 5000 || !s.Restore(idOf(5000), 5000, 5000) {
+			if seq, _ := s.Find(idOf(5000), 0); seq != 5000 || !s.Restore(idOf(5000), 5000, 5000, trace.TraceID{}) {
 				t.Errorf("after a restart, the id has the sequence %d, or is not known as erased", seq)
 			}
 		})
@@ -172,8 +173,8 @@ func TestIDsBeyondTheStoreAreDropped(t *testing.T) {
 // Whatever a file holds, the ids that are read from it survive a save.
 func FuzzFile(f *testing.F) {
 	var b batch
-	b.add([]byte("order-1"), 1, 5)
-	b.add([]byte("order-2"), 3, 4)
+	b.add([]byte("order-1"), 1, 5, trace.TraceID{})
+	b.add([]byte("order-2"), 3, 4, trace.TraceID{1})
 	f.Add(b.data)
 	f.Add(format.EncodeMeta(0, b.data))
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -184,4 +185,25 @@ func FuzzFile(f *testing.F) {
 		testutil.Check(t, files.Save(s, 0))
 		expectOnDisk(t, files, list(s))
 	})
+}
+
+// A trace id is saved with its id, and erased with it. [I-20] [I-46]
+func TestTraceIDsAreSavedAndErased(t *testing.T) {
+	s, f := &Set{Window: time.Hour}, &Files{FS: vfs.NewMem(), Dir: "msgs"}
+	traceIDs := []trace.TraceID{{1}, {}, trace.TraceID([]byte("a secret trace!!")), {4}}
+	for i, traceID := range traceIDs {
+		s.Restore(idOf(uint64(i+1)), uint64(i+1), 1, traceID)
+	}
+	testutil.Check(t, f.Save(s, 4))
+	s.Erase(idOf(3), 3)
+	testutil.Check(t, f.Save(s, 4))
+	traceIDs[2] = trace.TraceID{}
+	var saved []trace.TraceID
+	_, _, err := f.read(1, new([]byte), func(_ []byte, _ uint64, _ int64, traceID trace.TraceID) { saved = append(saved, traceID) })
+	if err != nil || !slices.Equal(saved, traceIDs) {
+		t.Errorf("the file has %v, want %v: %v", saved, traceIDs, err)
+	}
+	if loaded, _, _ := load(t, f, 4); loaded.FindTraceID(idOf(4)) != traceIDs[3] {
+		t.Errorf("the last id has the trace id %v", loaded.FindTraceID(idOf(4)))
+	}
 }

@@ -18,6 +18,8 @@ type Record struct {
 	ID  string `json:"id"`
 	Seq uint64 `json:"seq"`
 	At  int64  `json:"at"` // Unix nanoseconds
+	// TraceID is set only in the record of a message. Snapshots do not have it.
+	TraceID trace.TraceID `json:"-"`
 }
 
 // The tables of a Set.
@@ -39,14 +41,15 @@ type Positions [numTables]uint64
 // Set holds the message ids in a stream's duplicate window. Their times are by this server's clock, also on a follower.
 // Only the stream's goroutine may call its methods, unless they say otherwise. The zero value has no window.
 type Set struct {
-	// Window is how long an id is kept.
+	// Window is how long an id makes another message a duplicate.
 	Window time.Duration
+	// After that, the newest MaxKept ids of clients are kept for searches, until they are KeptFor old.
+	MaxKept uint64
+	KeptFor time.Duration
 
 	last   []byte // id of the message with the stream's last sequence; empty if it has none
 	latest int64  // no id has a later time, in Unix nanoseconds
 	maxSeq uint64 // no id has a higher sequence
-	// maxRestoredSeq is the highest sequence of an id that has come through Restore, and thus without its trace id.
-	maxRestoredSeq uint64
 
 	// mu is for Files.Save and ListByTraceID, which run on other goroutines. The stream's goroutine reads the ids
 	// without it.
@@ -98,12 +101,10 @@ func (s *Set) Add(id []byte, seq uint64, at int64) (position uint64) {
 
 // Restore is Add for an id that may be known already, because files, messages, log entries and snapshots overlap. It
 // reports whether the id is known as that of an erased message.
-func (s *Set) Restore(id []byte, seq uint64, at int64) (isErased bool) {
+func (s *Set) Restore(id []byte, seq uint64, at int64, traceID trace.TraceID) (isErased bool) {
 	e, isErased := s.findEntry(id)
 	if e == nil || e.seq < seq {
-		if s.Add(id, seq, at) != math.MaxUint64 {
-			s.maxRestoredSeq = max(s.maxRestoredSeq, seq)
-		}
+		s.SetTraceID(id, s.Add(id, seq, at), traceID)
 		return false
 	}
 	return isErased
@@ -120,10 +121,13 @@ func (s *Set) Settle(id []byte, position, seq uint64) {
 	}
 }
 
-// SetTraceID keeps a trace id, which may be zero, with the id that Add has put at a position. It is not saved.
+// SetTraceID keeps a trace id, which may be zero, with the id that Add has put at a position.
 func (s *Set) SetTraceID(id []byte, position uint64, traceID trace.TraceID) {
+	if traceID == (trace.TraceID{}) {
+		return
+	}
 	t := s.tableOf(id)
-	if traceID == (trace.TraceID{}) || !t.has(position) {
+	if !t.has(position) {
 		return
 	}
 	s.mu.Lock()
@@ -135,18 +139,13 @@ func (s *Set) SetTraceID(id []byte, position uint64, traceID trace.TraceID) {
 	c.traceIDs[position%entriesPerChunk] = traceID
 }
 
-// FindTraceID returns the trace id that is kept with an id, or zero. isForgotten reports whether the message may have
-// had one before a restart or a change of leader.
-func (s *Set) FindTraceID(id []byte) (traceID trace.TraceID, isForgotten bool) {
+// FindTraceID returns the trace id that is kept with an id, or zero.
+func (s *Set) FindTraceID(id []byte) trace.TraceID {
 	t := s.tableOf(id)
-	position, ok := t.find(id)
-	if !ok {
-		return traceID, false
+	if position, ok := t.find(id); ok {
+		return t.traceIDAt(position)
 	}
-	if ids := t.chunkOf(position).traceIDs; ids != nil {
-		traceID = ids[position%entriesPerChunk]
-	}
-	return traceID, traceID == (trace.TraceID{}) && t.entryAt(position).seq <= s.maxRestoredSeq
+	return trace.TraceID{}
 }
 
 // ListByTraceID returns the newest ids that are kept with a trace id, which must not be zero, and whose sequences are
@@ -169,7 +168,7 @@ func (s *Set) ListByTraceID(traceID trace.TraceID, first, last uint64, limit int
 			position--
 			i := position % entriesPerChunk
 			if e := &c.entries[i]; c.traceIDs[i] == traceID && e.seq >= max(first, 1) && e.seq <= last {
-				list = append(list, Record{string(t.appendID(nil, position)), e.seq, e.at})
+				list = append(list, Record{ID: string(t.appendID(nil, position)), Seq: e.seq, At: e.at})
 			}
 		}
 		return start
@@ -187,6 +186,14 @@ func (s *Set) Find(id []byte, now int64) (seq uint64, at int64) {
 		return 0, 0
 	}
 	return e.seq, e.at
+}
+
+// FindKept is like Find, but also for an id that has left the window.
+func (s *Set) FindKept(id []byte) (seq uint64, at int64) {
+	if e, _ := s.findEntry(id); e != nil {
+		return e.seq, e.at
+	}
+	return 0, 0
 }
 
 // findEntry returns the newest entry with an id or its digest, or nil.
@@ -228,16 +235,37 @@ func (s *Set) FindID(seq uint64) []byte {
 	return nil
 }
 
-// Expire forgets the ids that are older than the window.
+// Expire forgets the ids that have left the window, unless they are kept.
 func (s *Set) Expire(now int64) {
-	limit := now - int64(s.Window)
+	x := expiry{windowStart: now - int64(s.Window), keptFrom: now - int64(s.KeptFor), maxKept: s.MaxKept}
 	for i := range s.tables {
-		if t := &s.tables[i]; t.isExpiryDue(limit, maxTableLen[i]) {
+		x.maxLen = maxTableLen[i]
+		if t := &s.tables[i]; t.hasLeftWindow(&x) || t.isFirstDue(&x) {
 			s.mu.Lock()
-			t.expire(limit, maxTableLen[i])
+			t.expire(&x)
 			s.mu.Unlock()
 		}
+		x.maxKept = 0
 	}
+}
+
+// Holds reports whether the Set would have an id of the given age.
+func (s *Set) Holds(age int64) bool {
+	return age < int64(s.Window) || (s.MaxKept > 0 && age < int64(s.KeptFor))
+}
+
+// KeptBytes returns about how much memory the ids take that have left the window.
+func (s *Set) KeptBytes() int64 {
+	const idBytes = 80 // with a trace id
+	return int64(s.tables[clientTable].numKept()) * idBytes
+}
+
+// Shed forgets the oldest ids that have left the window, and keeps the given share of them.
+func (s *Set) Shed(share float64) {
+	t := &s.tables[clientTable]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.expire(&expiry{windowStart: math.MinInt64, keptFrom: math.MinInt64, maxKept: uint64(float64(t.numKept()) * share), maxLen: math.MaxUint64})
 }
 
 // RemoveAfter forgets the ids of the messages after sequence seq, which were rolled back.
@@ -246,7 +274,6 @@ func (s *Set) RemoveAfter(seq uint64) {
 		return
 	}
 	s.maxSeq = seq
-	s.maxRestoredSeq = min(s.maxRestoredSeq, seq)
 	s.changeEntries(func(e *entry) {
 		if e.seq > seq {
 			e.seq = 0
@@ -315,7 +342,6 @@ func (s *Set) Erase(id []byte, seq uint64) {
 func (s *Set) Clear() {
 	s.last = nil
 	s.latest, s.maxSeq = 0, 0
-	s.maxRestoredSeq = 0
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.tables {
@@ -348,7 +374,7 @@ func (s *Set) Page(from uint64, ends Positions, maxBytes int) (page []Record, ne
 			}
 			if e := t.entryAt(position); e.seq != 0 {
 				id = t.appendID(id[:0], position)
-				page = append(page, Record{string(id), e.seq, e.at})
+				page = append(page, Record{ID: string(id), Seq: e.seq, At: e.at})
 				size += len(id) + numberBytes
 			}
 		}

@@ -70,7 +70,7 @@ func TestSetAgreesWithAList(t *testing.T) {
 				default:
 					seq++
 					s.Settle(id, s.Add(id, seq+uint64(action%2), now), seq)
-					want = append(want, Record{string(id), seq, now})
+					want = append(want, Record{ID: string(id), Seq: seq, At: now})
 				}
 				if now%100 == 0 && !slices.Equal(list(s), want) {
 					t.Fatalf("at %d there are %v, want %v", now, list(s), want)
@@ -150,7 +150,7 @@ func TestTraceIDs(t *testing.T) {
 		}
 		s.Expire(int64(i))
 		s.SetTraceID(id, s.Add(id, i+1, int64(i)), want)
-		if got, _ := s.FindTraceID(id); got != want {
+		if got := s.FindTraceID(id); got != want {
 			t.Fatalf("%s has the trace id %v, want %v", id, got, want)
 		}
 	}

@@ -27,6 +27,7 @@ func hashOf(id []byte) uint32 { return uint32(maphash.Bytes(hashSeed, id)) }
 type table struct {
 	chunks     []chunk
 	first, end uint64            // the positions of the oldest entry and of the next one
+	inWindow   uint64            // the entries before this position have left the window, and are only kept
 	saved      uint64            // the entries before this position are on disk
 	buckets    []uint32          // the low bits of the position of each bucket's newest entry; its length is a power of 2
 	erased     map[string]uint64 // the positions of the digests, which the buckets do not lead to
@@ -93,6 +94,13 @@ func (t *table) chunkOf(position uint64) *chunk {
 
 func (t *table) entryAt(position uint64) *entry {
 	return &t.chunkOf(position).entries[position%entriesPerChunk]
+}
+
+func (t *table) traceIDAt(position uint64) trace.TraceID {
+	if ids := t.chunkOf(position).traceIDs; ids != nil {
+		return ids[position%entriesPerChunk]
+	}
+	return trace.TraceID{}
 }
 
 // appendID appends the id at a position to b.
@@ -215,14 +223,31 @@ func (t *table) replaceByDigest(position uint64, digest []byte) {
 	}
 }
 
-// isExpiryDue reports whether the oldest entry is from the time limit or before, or there are more than maxLen.
-func (t *table) isExpiryDue(limit int64, maxLen uint64) bool {
-	return t.len() > maxLen || (t.len() > 0 && t.entryAt(t.first).at <= limit)
+// expiry says which entries a table holds.
+type expiry struct {
+	windowStart int64  // an entry from this time or before has left the window
+	keptFrom    int64  // and is then kept if it is later than this,
+	maxKept     uint64 // and among so many newest of those
+	maxLen      uint64
 }
 
-// expire drops entries while isExpiryDue, and frees their memory.
-func (t *table) expire(limit int64, maxLen uint64) {
-	for t.isExpiryDue(limit, maxLen) {
+func (t *table) numKept() uint64 { return max(t.inWindow, t.first) - t.first }
+
+func (t *table) hasLeftWindow(x *expiry) bool {
+	position := max(t.inWindow, t.first)
+	return position < t.end && t.entryAt(position).at <= x.windowStart
+}
+
+func (t *table) isFirstDue(x *expiry) bool {
+	return t.len() > x.maxLen || t.numKept() > x.maxKept || (t.numKept() > 0 && t.entryAt(t.first).at <= x.keptFrom)
+}
+
+// expire drops the entries that x does not allow, and frees their memory.
+func (t *table) expire(x *expiry) {
+	for t.hasLeftWindow(x) {
+		t.inWindow = max(t.inWindow, t.first) + 1
+	}
+	for t.isFirstDue(x) {
 		t.dropFirst()
 	}
 	if t.len() == 0 {

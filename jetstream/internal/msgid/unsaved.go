@@ -43,7 +43,7 @@ func (s *Set) encodeUnsaved(b *batch, maxSeq uint64) (ends Positions) {
 		for ; position < t.end && len(b.data) < fileBytes && t.entryAt(position).seq <= maxSeq; position++ {
 			if e := t.entryAt(position); e.seq != 0 {
 				id = t.appendID(id[:0], position)
-				b.add(id, e.seq, e.at)
+				b.add(id, e.seq, e.at, t.traceIDAt(position))
 			}
 		}
 		ends[i] = position

@@ -11,7 +11,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
-	"github.com/midge-nats/midge/jetstream/internal/msgid"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/trace"
 )
@@ -43,11 +42,11 @@ func (x *Step) describeMatches(leader Leader) {
 			}
 		}
 		m.Abandoned = x.isAbandoned(leader, m)
-		if x.limits.Asker.SeesContent() {
-			m.LeftAt = leader.FindLeaving(m.Seq, m.subject)
-		} else { // a filter would tell the subject
-			m.LeftAt = leader.FindLeaving(m.Seq, nil)
+		subj := m.subject
+		if !x.limits.Asker.SeesContent() { // a filter would tell it
+			subj = nil
 		}
+		m.LeftAt, m.CopiedElsewhere = leader.FindLeaving(m.Seq, subj), leader.IsCopiedElsewhere(subj)
 		m.Consumers, m.ConsumersRedacted = []api.ConsumerMessageState{}, isRedacted
 		for _, c := range consumers {
 			m.MoreConsumers = numDescribed > 0 && (numDescribed*minConsumerStateBytes > x.limits.MaxBytes || time.Now().After(deadline))
@@ -63,7 +62,7 @@ func (x *Step) describeMatches(leader Leader) {
 	x.matches = slices.DeleteFunc(x.matches, func(m match) bool { return m.Removal != nil && x.isRemovedBeforeSince(m.Removal) })
 }
 
-// recallTraceID adds what the duplicate window knows about the trace id of a removed message. [I-20]
+// recallTraceID adds what the table of ids knows about the trace id of a removed message. [I-20]
 func (x *Step) recallTraceID(leader Leader, m *match) {
 	if m.Traceparent != "" || !x.limits.Asker.SeesContent() || !leader.MayBeTraced(m.Seq) {
 		return
@@ -73,9 +72,7 @@ func (x *Step) recallTraceID(leader Leader, m *match) {
 		id = leader.FindIDOf(m.Seq)
 	}
 	seq, storedAt := leader.FindMsgID(id)
-	traceID, isForgotten := leader.FindTraceID(id)
-	m.TraceIDForgotten = isForgotten || seq != m.Seq || msgid.IsDigest(id)
-	if !m.TraceIDForgotten && traceID != (trace.TraceID{}) {
+	if traceID := leader.FindTraceID(id); seq == m.Seq && traceID != (trace.TraceID{}) {
 		m.TraceID = traceID.String()
 		m.Time = clock.UnixTime(storedAt)
 	}

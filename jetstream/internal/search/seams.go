@@ -29,17 +29,19 @@ type Leader interface {
 	Now() int64
 	// LastCommittedSeq returns the sequence of the last committed message.
 	LastCommittedSeq() uint64
-	// FindMsgID looks an id up in the duplicate window. It returns the message's sequence, and when it was stored, in
-	// Unix nanoseconds. Each is 0 if it is unknown.
+	// FindMsgID looks an id up in the stream's table of ids. It returns the message's sequence, and when it was stored,
+	// in Unix nanoseconds. Each is 0 if it is unknown.
 	FindMsgID(id []byte) (seq uint64, storedAt int64)
-	// FindTraceID returns the trace id that the duplicate window has for a message id; see msgid.Set.
-	FindTraceID(id []byte) (traceID trace.TraceID, isForgotten bool)
+	// FindTraceID returns the trace id that the table of ids has for a message id, or zero.
+	FindTraceID(id []byte) trace.TraceID
 	// FindIDOf returns the id that the duplicate window has for a sequence, or nil. It may read the whole window.
 	FindIDOf(seq uint64) []byte
 	// MayBeTraced reports whether the message at seq may have had a trace id.
 	MayBeTraced(seq uint64) bool
 	// FindLeaving returns the value for api.FoundMessage.LeftAt. subj is nil if the message is gone.
 	FindLeaving(seq uint64, subj []byte) time.Time
+	// IsCopiedElsewhere returns the value for api.FoundMessage.CopiedElsewhere. subj is nil if it is not to count.
+	IsCopiedElsewhere(subj []byte) bool
 	// RemovalOf returns what is remembered about the removal of a message.
 	RemovalOf(seq uint64) api.Removal
 	// ConsumersAfter returns the visible consumers whose names follow name, in order. The caller must not modify the

@@ -63,6 +63,8 @@ func (l *fakeLeader) ConsumersAfter(string) []*consumer.Consumer {
 	return nil
 }
 
+func (*fakeLeader) IsCopiedElsewhere([]byte) bool { return false }
+
 func (*fakeLeader) FindLeaving(uint64, []byte) time.Time { return time.Time{} }
 
 // Listing the consumers passes over those that the asker may not see. A step does that once, and not once for each

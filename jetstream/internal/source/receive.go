@@ -81,6 +81,9 @@ func (src *Source) handleStatus(it *Message) {
 func (src *Source) respondToFlowControl(reply []byte) {
 	reply = bytes.Clone(reply)
 	header := fmt.Appendf(nil, "%s\r\n%s: %s\r\n", api.HeaderVersion, event.CopyReportHeader, &src.copies)
+	if src.stream.PassesNothingOn() {
+		header = fmt.Appendf(header, "%s: true\r\n", event.LastCopyHeader)
+	}
 	switch {
 	case src.waiting.hasMessages():
 		src.waiting.flowControlReply = reply

@@ -17,6 +17,9 @@ type Stream interface {
 	// LastSeq returns the sequence of the last message.
 	LastSeq() uint64
 
+	// PassesNothingOn reports whether the stream only keeps its messages, as a backup does.
+	PassesNothingOn() bool
+
 	// StoreCopy stores a message of the origin, unless the stream has no use for it, and returns the event Copied or
 	// Discarded. It returns the zero Event if the stream currently cannot take the message.
 	StoreCopy(from MessageOrigin, subj, header, payload []byte) event.Event

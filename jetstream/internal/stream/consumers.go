@@ -34,6 +34,7 @@ func (s *Stream) AddPreparedConsumer(name string, cfg *api.ConsumerConfig, p con
 	if err != nil {
 		return nil, err
 	}
+	s.recordGap(c)
 	return c, s.registerConsumer(c)
 }
 
@@ -261,7 +262,9 @@ func (s *Stream) Propose(state store.Consumer, ch consumer.StateChange) (count u
 	s.storeForWrite()
 	s.numStateChanges++
 	if ch.Kind == consumer.Reset {
-		s.numStateChanges += ch.State.NumPending() + len(ch.State.Redelivered)
+		s.numStateChanges += ch.State.NumPending() + len(ch.State.Redelivered) + ch.State.Marks.NumRanges()
+	} else if ch.Kind == consumer.ChangeMarks {
+		s.numStateChanges += 1 + ch.Marks.Marks.NumRanges() // a mark takes as many bytes as two other changes
 	}
 	s.mustCommit = s.mustCommit || !s.HasRoomForChanges()
 	return ch.Apply(state)

@@ -5,7 +5,10 @@ package stream
 import (
 	"cmp"
 	"slices"
+	"strings"
+	"time"
 
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/msgid"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/protocol"
@@ -24,6 +27,30 @@ func (in *ingester) findDuplicate(id []byte) (uint64, bool) {
 	return seq, seq != 0
 }
 
+// The limits of the ids that a work queue or interest stream keeps beyond its duplicate window. [I-20]
+const (
+	maxKeptIDs    = 100_000
+	maxKeptIDsAge = 7 * 24 * time.Hour
+)
+
+// configureMsgIDs sets how long the stream has the ids of its messages.
+func (s *Stream) configureMsgIDs(cfg *api.StreamConfig) {
+	ids := &s.dedupe
+	if cfg.Duplicates > ids.Window { // what has left the window does not come back
+		ids.Shed(0)
+	}
+	ids.Window, ids.MaxKept = cfg.Duplicates, 0
+	s.limitAgeOfKeptIDs()
+	if cfg.Retention != api.LimitsRetention && !strings.HasPrefix(cfg.Name, "$MQTT_") {
+		ids.MaxKept = maxKeptIDs
+	}
+}
+
+// limitAgeOfKeptIDs follows the history's max_age, which a reload may change. An id may be personal.
+func (s *Stream) limitAgeOfKeptIDs() {
+	s.dedupe.KeptFor = min(cmp.Or(s.Env.Broker.History().MaxAge(), maxKeptIDsAge), maxKeptIDsAge)
+}
+
 // maxSpareIDs limits the capacity of Stream.spareIDs.
 const maxSpareIDs = 256
 
@@ -39,7 +66,7 @@ func (s *Stream) addLoggedMsgIDs(rows []msgid.Record, now int64, leader *leaderC
 		}
 		id := []byte(r.ID)
 		s.dedupe.Expire(at)
-		if isErased := s.dedupe.Restore(id, r.Seq, at); isErased {
+		if isErased := s.dedupe.Restore(id, r.Seq, at, r.TraceID); isErased {
 			s.dedupe.SetLast(msgid.AppendDigest(nil, id))
 		} else {
 			s.dedupe.SetLast(id)

@@ -7,6 +7,7 @@ import (
 	"github.com/midge-nats/midge/internal/store/layout"
 	"github.com/midge-nats/midge/internal/store/metafile"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/protocol"
@@ -21,7 +22,11 @@ func (s *Stream) recoverMsgIDs(now int64) error {
 	s.savedIDsSeq.Store(known)
 	if err == nil && known != s.Messages.State().LastSeq {
 		if s.dedupe.Window > 0 {
-			err = s.readMsgIDs(known, now-int64(s.dedupe.Window))
+			age := s.dedupe.Window
+			if s.dedupe.MaxKept > 0 && known > 0 { // without any saved ids, that could mean reading the whole stream
+				age = max(age, s.dedupe.KeptFor)
+			}
+			err = s.readMsgIDs(known, now-int64(age))
 		}
 		if err == nil {
 			err = s.recoverLastMsgID()
@@ -60,7 +65,7 @@ func (s *Stream) loadMsgIDs(now int64) (known uint64, isStale bool, err error) {
 		return 0, s.HasHadMessages(), err
 	}
 	for _, r := range m.InlineIDs {
-		s.dedupe.Restore([]byte(r.ID), r.Seq, r.At)
+		s.dedupe.Restore([]byte(r.ID), r.Seq, r.At, r.TraceID)
 	}
 	s.dedupe.SetLast(m.Last)
 	s.requests.Add(m.Requests...)
@@ -128,7 +133,7 @@ func (s *Stream) openDuplicateWindow(old *api.StreamConfig) {
 // readMsgIDs adds the ids of the messages after the sequence known that were stored at or after the time since.
 func (s *Stream) readMsgIDs(known uint64, since int64) error {
 	add := func(r *store.Record) {
-		s.dedupe.Restore(protocol.HeaderValue(r.Header, "Nats-Msg-Id"), r.Seq, r.Time)
+		s.dedupe.Restore(protocol.HeaderValue(r.Header, "Nats-Msg-Id"), r.Seq, r.Time, headers.TraceID(r.Header))
 	}
 	addRemovedBefore := func(end uint64) {
 		if f := s.FileStore(); f != nil && known+1 < end {

@@ -182,6 +182,7 @@ func (s *Stream) maintainMsgIDs() {
 	hasExpiredFile := s.idFiles.HasExpiredFile(&s.dedupe)
 	if s.busy.TryLock() { // which also shows that the stream has not stopped
 		if s.haltErr == nil {
+			s.limitAgeOfKeptIDs()
 			s.dedupe.Expire(s.clock.ReadStreamTime())
 		}
 		if hasExpiredFile && s.haltErr == nil {

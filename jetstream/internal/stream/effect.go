@@ -185,7 +185,8 @@ func (s *Stream) runPostCommitEffect(e *postCommitEffect, err error) {
 			s.publisher.Republish(s.outputIntent().ForConfiguredSubject(), s.Env.Account, s.Name, subj, header, payload)
 			s.ensureMeter().CountRepublished(s.publisher, subj)
 			if s.IsFollowing(e.record.Seq) || s.hasLifecycleTracing(e.record) { // the event allocates [J-91]
-				s.Observe(nil, event.Event{Kind: event.Republished, Seq: e.record.Seq, Detail: string(subj), Message: e.record})
+				isLast := s.Env.MayStoreRepublished != nil && !s.Env.MayStoreRepublished(s.Config().RePublish)
+				s.Observe(nil, event.Event{Kind: event.Republished, IsLast: isLast, Seq: e.record.Seq, Detail: string(subj), Message: e.record})
 			}
 		}
 	case e.kind == effectMessage:

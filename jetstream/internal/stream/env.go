@@ -28,6 +28,9 @@ type Env struct {
 	Host            Host
 	// OnHalt, if not nil, is called when a panic has stopped an unreplicated stream. It must not block.
 	OnHalt func(s *Stream)
+	// MayStoreRepublished, if not nil, reports whether a stream of the account may take what a rule republishes. It
+	// does not wait for any stream.
+	MayStoreRepublished func(rule *api.RePublish) bool
 	// OnConfigChange, if not nil, is called after the result of s.Config has changed. It must not wait for the stream.
 	OnConfigChange func(s *Stream)
 
@@ -70,6 +73,8 @@ type Options struct {
 	Key, PreviousKey []byte
 	// Clustered is set if other servers may have replicas of the streams.
 	Clustered bool
+	// MayStoreMarks reports whether all of them can read store.Marks. If it is nil, they can.
+	MayStoreMarks func() bool
 	// Domain is the JetStream domain, or "" if there is none.
 	Domain string
 	// Started is when the server started.

@@ -15,6 +15,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/failover"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/internal/msgid"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -49,8 +50,9 @@ type leaderState struct {
 	drop             event.Drop // the one that is being reported
 	comparisons      rate.Bucket
 	outcomesSchedule outcomesSchedule
-	backlogs         []backlog // of deleted consumers
-	tracedUpTo       uint64    // no later message has a trace id
+	backlogs         []backlog   // of deleted consumers
+	departures       []departure // the oldest first
+	tracedUpTo       uint64      // no later message has a trace id
 	unlisted         unlistedSpans
 	impliedRecord    store.Record    // see noteIfImplied
 	refusedIDs       map[uint64]bool // hashes; see retries.go
@@ -272,5 +274,9 @@ func appendMsgID(rows []msgid.Record, m *store.Record) []msgid.Record {
 	if n := len(rows); n > 0 && rows[n-1].ID == "" {
 		rows = rows[:n-1]
 	}
-	return append(rows, msgid.Record{ID: string(protocol.HeaderValue(m.Header, "Nats-Msg-Id")), Seq: m.Seq, At: m.Time})
+	r := msgid.Record{ID: string(protocol.HeaderValue(m.Header, "Nats-Msg-Id")), Seq: m.Seq, At: m.Time}
+	if r.ID != "" {
+		r.TraceID = headers.TraceID(m.Header)
+	}
+	return append(rows, r)
 }

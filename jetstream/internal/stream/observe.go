@@ -60,7 +60,7 @@ var lifeTypes = [...]trace.LifeType{
 
 // describeEvent returns an event of c, which may be nil, as a trace message has it.
 func describeEvent(c *consumer.Consumer, e event.Event) trace.Life {
-	l := trace.Life{Type: lifeTypes[e.Kind], Deliveries: e.Delivery, Implied: e.IsImplied, Delay: e.Delay, Client: describeClient(e.Client)}
+	l := trace.Life{Type: lifeTypes[e.Kind], Deliveries: e.Delivery, Implied: e.IsImplied, IsLast: e.IsLast, Delay: e.Delay, Client: describeClient(e.Client)}
 	switch {
 	case e.Kind == event.Delivered && e.Delivery > 1:
 		l.Type = trace.LifeRedeliver
@@ -144,7 +144,7 @@ func (s *Stream) chargeRecords() {
 }
 
 func (s *Stream) countRecordBytes() int64 {
-	return s.consumerEnv.Bytes + s.remover.history.countBytes()
+	return s.consumerEnv.Bytes + s.remover.history.countBytes() + s.dedupe.KeptBytes()
 }
 
 // shedRecords forgets the oldest records, until about keepBytes are left. What they have told is then unknown.
@@ -152,6 +152,7 @@ func (s *Stream) shedRecords(keepBytes int64) {
 	if size := s.countRecordBytes(); size > keepBytes {
 		share := float64(keepBytes) / float64(size)
 		s.remover.history.shed(share)
+		s.dedupe.Shed(share)
 		for _, c := range s.consumers {
 			c.Observer().Shed(share)
 		}

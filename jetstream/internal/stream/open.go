@@ -59,7 +59,8 @@ func (s *Stream) Open(cfg *api.StreamConfig) error {
 		Interest: s.Env.Interest, Domain: s.Env.Domain,
 		FullAckSubjects: s.Env.FullAckSubjects, MaxPayload: s.Env.MaxPayload,
 		MaxAckPending: func() int { return s.Env.Host.MaxAckPending(s.Config()) }, Replicated: s.Replicated,
-		Clustered: s.Env.Clustered, Strays: s.newStrayPulls(), Shared: event.Shared{OutcomesChanged: func() { s.noteOutcome(unusualOutcomeDelay) }},
+		MayStoreMarks: func() bool { return s.Env.MayStoreMarks == nil || s.Env.MayStoreMarks() },
+		Clustered:     s.Env.Clustered, Strays: s.newStrayPulls(), Shared: event.Shared{OutcomesChanged: func() { s.noteOutcome(unusualOutcomeDelay) }},
 	}
 	s.records.Shed = func(keepBytes int64) { s.Enqueue(func() { s.shedRecords(keepBytes) }) }
 	s.sourceEnv = source.Env{
@@ -168,7 +169,7 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 	if f := s.FileStore(); f != nil {
 		f.SetCompress(cfg.Compression == api.S2Compression)
 	}
-	s.dedupe.Window = cfg.Duplicates
+	s.configureMsgIDs(cfg)
 	if !cfg.AllowMsgSchedules {
 		s.scheduleIndex = nil
 	}

@@ -26,7 +26,7 @@ import (
 
 const (
 	outcomesVersion = 1
-	// ownPartName is no consumer's name. It marks the part with the stream's tracedUpTo and backlogs.
+	// ownPartName is no consumer's name. It marks the part with the stream's tracedUpTo, backlogs and departures.
 	ownPartName = "."
 
 	// The first maxSavedConsumers consumers by name share maxConsumerOutcomeBytes.
@@ -191,13 +191,14 @@ func (s *Stream) encodeOutcomes() *encodedOutcomes {
 	w, refusals := event.Codec{Output: s.remover.history.appendTo(b)}, s.selectNotedRefusals(s.refusals)
 	transferRefusals(&w, &refusals)
 	b = w.Output
-	isEmpty := s.remover.history.isEmpty() && len(refusals) == 0 && len(s.backlogs) == 0
+	isEmpty := s.remover.history.isEmpty() && len(refusals) == 0 && len(s.backlogs)+len(s.departures) == 0
 	if len(s.consumers) > 0 && s.tracedUpTo < s.lastSeq { // the next leader would suspect trace ids in their backlog
 		isEmpty = false
 	}
 	var own event.Codec
 	own.Fields(&s.tracedUpTo)
 	transferBacklogs(&own, &s.backlogs)
+	transferDepartures(&own, &s.departures)
 	b = store.AppendText(store.AppendText(b, ownPartName), own.Output)
 
 	consumers, room := s.visibleConsumers[:min(len(s.visibleConsumers), maxSavedConsumers)], maxConsumerOutcomeBytes
@@ -250,11 +251,15 @@ func (s *Stream) recallOwnPart(text []byte, lastSeq uint64) {
 	var backlogs []backlog
 	c := event.NewReader(text)
 	c.Fields(&tracedUpTo)
+	var departures []departure
 	transferBacklogs(c, &backlogs)
+	if len(c.Rest) > 0 { // 0.7.0 ends here
+		transferDepartures(c, &departures)
+	}
 	if c.Bad {
 		return
 	}
-	s.backlogs = backlogs
+	s.backlogs, s.departures = backlogs, departures
 	if lastSeq == s.lastSeq {
 		s.tracedUpTo = tracedUpTo
 	}

@@ -231,10 +231,12 @@ func (d *inheritedDeliveries) add(c *consumer.Consumer) {
 func (rm *remover) forgetRemovedDeliveries(c *consumer.Consumer) {
 	st := rm.stream.Messages.State()
 	lastSeq := max(st.FirstSeq, 1) - 1
-	if f := rm.stream.FileStore(); f != nil && f.Recovery().Trimmed { // checking later messages reads each of them
+	f := rm.stream.FileStore()
+	isTrimmed := f != nil && f.Recovery().Trimmed
+	if isTrimmed { // checking later messages reads each of them
 		lastSeq = st.LastSeq
 	}
-	if c.HasUnackedUpTo(lastSeq) {
+	if isTrimmed || c.HasUnackedUpTo(lastSeq) {
 		c.UpdateAfterUnlistedRemovals(st.FirstSeq, lastSeq, true)
 	}
 	hasGaps := st.FirstSeq+st.Messages <= st.LastSeq

@@ -33,14 +33,20 @@ func (s searchedStream) ListByTraceID(traceID trace.TraceID, first, last uint64,
 
 // FindMsgID implements search.Leader.
 func (s searchedStream) FindMsgID(id []byte) (seq uint64, storedAt int64) {
-	if _, ok := s.ingester.findDuplicate(id); !ok {
-		return 0, 0
-	}
-	return s.dedupe.Find(id, s.clock.Now())
+	s.ingester.findDuplicate(id) // which gives the message its final sequence
+	return s.dedupe.FindKept(id)
+}
+
+// IsCopiedElsewhere implements search.Leader.
+func (s searchedStream) IsCopiedElsewhere(subj []byte) bool {
+	hasCopies := s.numSourcing > 0 || len(s.consumers) > len(s.visibleConsumers)
+	return hasCopies && s.anyConsumerOfSubject(subj, func(c *consumer.Consumer) bool {
+		return c.FeedsCopyElsewhere() && (subj == nil || c.MatchesSubject(subj))
+	})
 }
 
 // FindTraceID implements search.Leader.
-func (s searchedStream) FindTraceID(id []byte) (trace.TraceID, bool) { return s.dedupe.FindTraceID(id) }
+func (s searchedStream) FindTraceID(id []byte) trace.TraceID { return s.dedupe.FindTraceID(id) }
 
 // FindIDOf implements search.Leader.
 func (s searchedStream) FindIDOf(seq uint64) []byte { return s.dedupe.FindID(seq) }

@@ -209,7 +209,7 @@ func (sm *StateMachine) installMetadataPart(part []byte) (request []byte, err er
 		case n.Kind == metadataMsgID && n.ID.Seq == 0:
 			s.dedupe.SetLast([]byte(n.ID.ID))
 		case n.Kind == metadataMsgID:
-			s.dedupe.Restore([]byte(n.ID.ID), n.ID.Seq, n.ID.At)
+			s.dedupe.Restore([]byte(n.ID.ID), n.ID.Seq, n.ID.At, n.ID.TraceID)
 		}
 	}
 	if next == 0 {

@@ -195,3 +195,9 @@ func (s *Stream) ServeDirectGetsForOrigin(name, id string) ([]*core.Subscription
 func (s *Stream) WatchDirectGetsOf(name string, changed func()) (stop func()) {
 	return s.Env.Interest.Watch(s.Env.Account.Name(), DirectGetSubject(name)+".>", func() { s.Enqueue(changed) })
 }
+
+// PassesNothingOn implements source.Stream.
+func (s *Stream) PassesNothingOn() bool {
+	c := s.Config()
+	return len(s.consumers)+len(s.offlineReasons) == 0 && c.Retention == api.LimitsRetention && c.RePublish == nil
+}

@@ -154,45 +154,6 @@ func (s *Stream) losesByRequest(c *consumer.Consumer) bool {
 	return !c.Config().Direct && !s.remover.needsOnlyLatestValues(c.Name())
 }
 
-// recordBacklog precedes the deletion of c. A work queue keeps its messages for another consumer. An ephemeral consumer
-// often reads only a part of its stream on purpose, so it leaves only what it has delivered, unless the rest is removed
-// with it.
-func (s *Stream) recordBacklog(c *consumer.Consumer) {
-	retention := s.Config().Retention
-	if retention == api.WorkQueueRetention || s.isForMQTT() || !s.losesByRequest(c) {
-		return
-	}
-	last := s.lastSeq
-	if c.Config().Durable == "" && retention == api.LimitsRetention {
-		last = c.State().Delivered.Stream
-	}
-	left := backlog{name: c.Name(), deleted: s.timeOfEnd()}
-	if filters := c.Config().Filters(); len(filters) == 1 {
-		left.filter = filters[0]
-	}
-	var declined uint64
-	rest := s.readUnhandled(c.StoreFilter(), c.FirstUnhandledSeq(), last+1, func(m *store.Record) bool {
-		isLeft := c.HasYetToHandle(m.Seq, m.Subject)
-		if !isLeft {
-			return false
-		}
-		left.first, left.last = cmp.Or(left.first, m.Seq), m.Seq
-		if declined == 0 && !s.recordUnhandled(drops.ConsumerDeleted, m, c.Name(), "") {
-			declined = m.Seq
-		}
-		return true
-	})
-	rest = cmp.Or(declined, rest)
-	if rest != 0 {
-		left.first, left.last = cmp.Or(left.first, rest), last
-		s.recordSummary(drops.ConsumerDeleted, drops.Record{Subject: left.filter, Stream: s.Name, FirstSeq: rest, Seq: last, Consumer: c.Name()})
-		s.recordUnlistedFrom(rest)
-	}
-	if left.first != 0 {
-		s.addBacklog(left)
-	}
-}
-
 // recordNarrowing follows an update of c, which had the filters old and had yet to handle messages from first on. What
 // only those filters match is left unhandled.
 func (s *Stream) recordNarrowing(c *consumer.Consumer, old []string, first uint64) {

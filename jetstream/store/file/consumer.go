@@ -31,6 +31,7 @@ type consumer struct {
 	deliveredBefore store.SeqPair // state.Delivered before the first staged change
 	stagedChanges   []byte        // encoded as described at store.ConsumerOp
 	acks            ackRun        // the latest acknowledgements in stagedChanges
+	drop            ackRun        // the latest store.DropPending in stagedChanges
 	removed         bool          // RemoveConsumer has deleted the consumer
 }
 
@@ -105,7 +106,8 @@ func (c *consumer) stageChange(fn func()) {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
 	if len(c.stagedChanges) == 0 {
-		c.deliveredBefore, c.acks = c.state.Delivered, ackRun{}
+		c.deliveredBefore = c.state.Delivered
+		c.acks, c.drop = ackRun{}, ackRun{}
 		c.s.changedConsumers = append(c.s.changedConsumers, c)
 	}
 	fn()
@@ -139,6 +141,20 @@ func (c *consumer) Reset(n store.ConsumerState) {
 	c.stageChange(func() { c.stagedChanges = c.state.AppendReset(c.stagedChanges, n) })
 }
 
+// ChangeMarks implements store.MarkingConsumer.
+func (c *consumer) ChangeMarks(ch store.MarkChange) {
+	c.stageChange(func() {
+		start := len(c.stagedChanges)
+		if ch.Kind == store.DropPending && start > 0 && c.drop.end == start && c.drop.last.StreamSeq <= ch.Value { // this one includes that
+			start = c.drop.start
+		}
+		c.stagedChanges = c.state.AppendMarkChange(c.stagedChanges[:start], &ch)
+		if ch.Kind == store.DropPending {
+			c.drop = ackRun{start: start, end: len(c.stagedChanges), last: store.Pending{StreamSeq: ch.Value}}
+		}
+	})
+}
+
 // stageConsumersLocked puts the changes of all consumers into the batch.
 func (s *Store) stageConsumersLocked() {
 	for _, c := range s.changedConsumers {
@@ -167,7 +183,7 @@ func (s *Store) snapshotConsumers() error {
 	defer s.mu.Unlock()
 	size := int64(0)
 	for _, c := range s.consumers.All() {
-		size += int64(40 + len(c.name) + 12*c.state.NumPending() + 4*len(c.state.Redelivered))
+		size += int64(40 + len(c.name) + 12*c.state.NumPending() + 4*len(c.state.Redelivered) + 4*c.state.Marks.NumRanges())
 	}
 	if s.consumerSnapshotSeg != 0 && 4*size > s.loggedSinceSnapshot {
 		return nil

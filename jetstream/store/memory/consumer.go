@@ -64,7 +64,10 @@ func (c *consumer) Ack(streamSeq uint64, all bool) bool { return c.state.Ack(str
 func (c *consumer) GiveUp(streamSeq uint64, keep bool) bool { return c.state.GiveUp(streamSeq, keep) }
 
 // Reset implements store.Consumer.
-func (c *consumer) Reset(n store.ConsumerState) { c.state = n.Clone() }
+func (c *consumer) Reset(n store.ConsumerState) { c.state.Reset(n) }
+
+// ChangeMarks implements store.MarkingConsumer.
+func (c *consumer) ChangeMarks(ch store.MarkChange) { c.state.ChangeMarks(&ch) }
 
 // NewConsumer returns a consumer state that is kept only in memory, regardless of the storage type of its stream.
 func NewConsumer(name string) store.Consumer { return &consumer{name: name} }

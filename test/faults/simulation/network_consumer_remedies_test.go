@@ -183,6 +183,17 @@ func (s *scene) resetAsAdvised(n api.Note) {
 	testutil.Must(s.node.request("$JS.API.CONSUMER.RESET.S.c", []byte(`{"seq":`+command[1]+"}"), requestTimeout))
 }
 
+// retryFailed does what midge retry --all does, and checks that the worker then handles n messages.
+func (s *scene) retryFailed(n int) {
+	s.t.Helper()
+	before := s.numAcked
+	testutil.Must(s.node.request("$JS.API.CONSUMER.RETRY.S.c", []byte(`{"all":true}`), requestTimeout))
+	s.run(3 * time.Second)
+	if got := s.numAcked - before; got != n {
+		s.t.Errorf("after the retry, %d of %d messages are handled", got, n)
+	}
+}
+
 // refusing returns the steps for a pull request that the consumer refuses until it is updated.
 func refusing(request, remedy string, change object) func(*scene) {
 	return func(s *scene) {
@@ -581,7 +592,8 @@ func TestJobsLeftInAQueueAreNotForgotten(t *testing.T) {
 			s.replaceLeader()
 			s.expect(api.CauseHealthy, "3 messages were given up")
 			s.answer = s.ack
-			s.resetAsAdvised(s.expectNote(api.NoteGivenUp, "The stream is full", "3 of the 3", "To have them delivered again"))
+			s.expectNote(api.NoteGivenUp, "The stream is full", "3 of the 3", "midge retry S c --all delivers them again")
+			s.retryFailed(3)
 			s.expectFlow()
 			if s.numAcked != 4 {
 				t.Errorf("%d jobs were handled, want 4", s.numAcked)

@@ -145,7 +145,8 @@ var noteCases = map[string]struct {
 			s.answer = s.ack
 		},
 		apply: func(s *scene) {
-			s.expectDrop(drops.Terminated, "has terminated the message. If it is still wanted, publish it again")
+			s.expectDrop(drops.Terminated, "has terminated the message. If it is still wanted and stored, have it delivered again")
+			s.retryFailed(3)
 		},
 	},
 	"max_deliver": {
@@ -158,6 +159,7 @@ var noteCases = map[string]struct {
 		},
 		apply: func(s *scene) {
 			s.expectDrop(drops.MaxDeliveries, "A higher max_deliver helps only later messages")
+			s.retryFailed(3)
 			s.update(object{"max_deliver": 2})
 		},
 	},

@@ -9,7 +9,8 @@
 //
 // Two things go unchecked from the start of a fault until five seconds after its end. Stream and consumer info may be
 // stale, and a deleted stream may still be served by servers that have not learned of its deletion. Only the outages
-// have deliveries to consumers, leafnodes and gateways. The last round has a mirror of a memory stream.
+// have leafnodes and gateways, and only they and the retries have deliveries to consumers.
+// The last round has a mirror of a memory stream.
 //
 // A seed fixes the plan, the links' delays and crypto/rand, but not the order of goroutines, maps and select cases.
 package simulation

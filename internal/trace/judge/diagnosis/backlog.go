@@ -34,6 +34,11 @@ func DescribeBacklog(f *Facts) flows.Fact {
 	return x
 }
 
+// DescribeGivenUp returns the fact about the messages that a consumer has given up. Its Count is 0 if there are none.
+func DescribeGivenUp(f *Facts) flows.Fact {
+	return flows.Fact{Count: uint64(f.countGivenUp()), First: f.GivenUpSince, Last: f.GivenUpLately.At}
+}
+
 // isCertain reports whether a cause is a trouble whatever the consumer usually does.
 func (f *Facts) isCertain(cause api.Cause) bool {
 	hasOwnLimit := f.Config.StuckAfter() > 0

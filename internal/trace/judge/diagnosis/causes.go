@@ -59,7 +59,7 @@ var rules = []rule{
 
 // Diagnose returns the causes that hold for a consumer.
 func Diagnose(f *Facts) api.ConsumerSummary {
-	s := api.ConsumerSummary{Stream: f.Stream, Consumer: f.Consumer, NumPending: f.Waiting, NumAckPending: f.Unacked}
+	s := api.ConsumerSummary{Stream: f.Stream, Consumer: f.Consumer, NumPending: f.Waiting, NumAckPending: f.Unacked, Failed: f.Failed}
 	s.Also = []api.Cause{}
 	for _, r := range rules {
 		switch holds := r.holds(f); {

@@ -92,7 +92,9 @@ type Facts struct {
 	// For the notes.
 	Predecessor               Deletion
 	Reset                     Reset
-	GivenUpLately, Terminated Endings // within RareMemory
+	GivenUpLately, Terminated Endings           // within RareMemory
+	Failed                    *api.FailedCounts // nil if the server keeps no list
+	GivenUpSince              time.Time         // of the first in Failed; zero if unknown
 	Losses                    []Loss
 	Hold                      Hold
 	Delayed                   int       // unacknowledged messages that wait for the delay of a NAK

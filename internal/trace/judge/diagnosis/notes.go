@@ -166,7 +166,11 @@ func noteTerminated(f *Facts) api.Note {
 	if e.Count == 0 {
 		return api.Note{}
 	}
-	return api.Note{Kind: api.NoteTerminated, Seq: e.Seq, Text: "a client terminated " + e.describe(f) + "."}
+	all := *e
+	if f.Failed != nil {
+		all.Count, all.IsPartial = int(f.Failed.Terminated), false
+	}
+	return api.Note{Kind: api.NoteTerminated, Seq: e.Seq, Text: "a client terminated " + all.describe(f) + "."}
 }
 
 func noteRecreation(f *Facts) api.Note {

@@ -121,14 +121,16 @@ const (
 
 func noteGivenUp(f *Facts) api.Note {
 	e := &f.GivenUpLately
-	if e.Count == 0 && f.GivenUpStored == 0 {
+	count := f.countGivenUp()
+	if count == 0 {
 		return api.Note{}
 	}
 	n := api.Note{Kind: api.NoteGivenUp, Seq: max(e.Seq, f.LastGivenUpStored), Remedy: "Find out why the client fails on them."}
-	if e.Count >= f.GivenUpStored {
-		n.Text, n.Seq = "max_deliver made it give up "+e.describe(f)+".", e.Seq
-	} else {
-		n.Text = "max_deliver made it give up at least " + countMessages(f.GivenUpStored) + ", which the stream still has."
+	n.Text = "max_deliver made it give up " + countMessages(count) + "."
+	if e.Count > 0 {
+		all := *e
+		all.Count, all.IsPartial = count, false
+		n.Text, n.Seq = "max_deliver made it give up "+all.describe(f)+".", e.Seq
 	}
 	if e.IsByPlainNak && len(f.Config.BackOff) > 0 {
 		n.Text, n.Remedy = n.Text+plainNakText, plainNakRemedy
@@ -138,12 +140,14 @@ func noteGivenUp(f *Facts) api.Note {
 		n.Text += fmt.Sprintf(" The stream is full and refuses new messages, and %s of the %s that it keeps were given up.",
 			wording.Thousands(f.GivenUpStored), wording.Thousands(f.StreamMessages))
 	}
-	if f.isOnWorkQueue() && f.GivenUpStored > 0 {
-		n.Remedy += " They stay in the queue until they are deleted or acknowledged. To have them delivered again: " + resetCommand(f)
-	} else {
-		n.Remedy += " The consumer does not deliver them again, even with a higher max_deliver."
-	}
+	n.Remedy += " " + SuggestRetry(plain(f.Stream), plain(f.Consumer))
 	return n
+}
+
+// SuggestRetry returns the sentence with the commands that list and repair a consumer's failed messages.
+func SuggestRetry(stream, consumer string) string {
+	names := shell.Quote(stream) + " " + shell.Quote(consumer)
+	return fmt.Sprintf("midge failed %s lists them, and midge retry %[1]s --all delivers them again.", names)
 }
 
 func (f *Facts) isOnWorkQueue() bool {

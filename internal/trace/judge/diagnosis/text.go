@@ -23,8 +23,13 @@ func describePause(f *Facts) (text, remedy string) {
 	return text + ".", fmt.Sprintf("Wait, or resume it: nats consumer resume %s %s", plain(f.Stream), plain(f.Consumer))
 }
 
-// countGivenUp returns how many given-up messages the leader remembers, or the stored state has.
-func (f *Facts) countGivenUp() int { return max(f.GivenUpLately.Count, f.GivenUpStored) }
+// countGivenUp returns how many given-up messages are on the consumer's list, if it has one.
+func (f *Facts) countGivenUp() int {
+	if f.Failed == nil {
+		return 0
+	}
+	return int(f.Failed.MaxDeliveries + f.Failed.Unlisted)
+}
 
 // describeBacklog returns a sentence with the numbers of unacknowledged and waiting messages.
 func describeBacklog(f *Facts) string {

@@ -6,6 +6,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
+// unhealthyNotes are no problem by themselves, but a consumer that has one is not called healthy.
+var unhealthyNotes = []api.NoteKind{api.NoteGivenUp, api.NoteTerminated, api.NotePaced}
+
 // Verdict returns the words between a consumer's name and the text of its diagnosis, such as "is stuck".
 func Verdict(s *api.ConsumerSummary) string {
 	switch i := slices.IndexFunc(rules, func(r rule) bool { return r.cause == s.Cause }); {
@@ -15,7 +18,7 @@ func Verdict(s *api.ConsumerSummary) string {
 		return stuckVerdict
 	case slices.ContainsFunc(s.Notes, func(n api.Note) bool { return n.Kind == api.NoteFinding }):
 		return "needs attention"
-	case !s.IsWell(), slices.ContainsFunc(s.Notes, func(n api.Note) bool { return n.Kind == api.NoteTerminated || n.Kind == api.NotePaced }):
+	case !s.IsWell(), slices.ContainsFunc(s.Notes, func(n api.Note) bool { return slices.Contains(unhealthyNotes, n.Kind) }):
 		return "is not stuck"
 	case len(s.Unknown) > 0:
 		return "looks healthy"

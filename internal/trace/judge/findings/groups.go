@@ -15,13 +15,14 @@ import (
 
 // account has the flows of one account.
 type account struct {
-	name     string
-	groups   []*group
-	byKey    map[thing]*group
-	byClient map[string][]*group
-	streams  map[string][]string // the subjects of each
-	backlogs map[thing]*flows.Fact
-	numLost  map[string]uint64 // by stream, according to the facts; see also flows.FactKey.IsOfOthers
+	name       string
+	groups     []*group
+	byKey      map[thing]*group
+	byClient   map[string][]*group
+	streams    map[string][]string // the subjects of each
+	backlogs   map[thing]*flows.Fact
+	numLost    map[string]uint64 // by stream, according to the facts; see also flows.FactKey.IsOfOthers
+	hasGivenUp map[thing]bool
 }
 
 // group holds the flows that do one job: the senders on a subject, a queue group, the subscribers of one name, or the
@@ -40,6 +41,7 @@ func groupByAccount(r *flows.Report) map[string]*account {
 			accounts[name] = &account{
 				name: name, byKey: make(map[thing]*group), byClient: make(map[string][]*group),
 				streams: make(map[string][]string), backlogs: make(map[thing]*flows.Fact), numLost: make(map[string]uint64),
+				hasGivenUp: make(map[thing]bool),
 			}
 		}
 		return accounts[name]
@@ -56,8 +58,10 @@ func groupByAccount(r *flows.Report) map[string]*account {
 		if x.Backlog != nil {
 			a.backlogs[consumerThing(x.Account, x.Stream, x.Consumer)] = x
 		}
-		if x.Kind == flows.FactGivenUp || x.Kind == flows.FactRemoved {
+		if x.Kind == flows.FactRemoved {
 			a.numLost[x.Stream] += x.Count
+		} else if x.Kind == flows.FactGivenUp {
+			a.hasGivenUp[consumerThing(x.Account, x.Stream, x.Consumer)] = true
 		}
 	}
 	for _, p := range r.Paths {

@@ -13,6 +13,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/flows"
 	"github.com/midge-nats/midge/internal/flows/summary"
+	"github.com/midge-nats/midge/internal/trace/judge/diagnosis"
 )
 
 const uniqueIDRemedy = "Give each message a Nats-Msg-Id of its own, and publish the discarded ones again."
@@ -26,7 +27,7 @@ func countLost(x *flows.Fact) string {
 
 func describeGivenUp(a *account, x *flows.Fact, c *candidate) {
 	c.Text = fmt.Sprintf("%s has given up %s at max_deliver.", nameConsumer(x), countLost(x))
-	c.Remedy = suggestExplain(x.Stream, x.Consumer)
+	c.Remedy = "Fix the cause. " + wording.Escape(diagnosis.SuggestRetry(x.Stream, x.Consumer))
 	c.explains = []thing{consumerThing(a.name, x.Stream, x.Consumer)}
 }
 
@@ -52,21 +53,20 @@ func describeReusedID(a *account, x *flows.Fact, c *candidate) {
 // describeOtherLosses describes a fact for which flows.FactKey.IsOfOthers holds.
 func describeOtherLosses(x *flows.Fact, c *candidate) {
 	c.weight, c.Remedy = 0, "midge explain --all-streams lists them."
-	switch x.Kind {
-	case flows.FactGivenUp:
-		c.Text = fmt.Sprintf("Other consumers have given up %s at max_deliver.", countLost(x))
-	case flows.FactRemoved:
-		c.Text = fmt.Sprintf("The limits of other streams have removed %s that a consumer had not had.", countLost(x))
-	default:
+	c.Text = fmt.Sprintf("The limits of other streams have removed %s that a consumer had not had.", countLost(x))
+	if x.Kind == flows.FactReusedID {
 		c.Text = fmt.Sprintf("Other streams have discarded at least %s as duplicates that share only their Nats-Msg-Id.", countMessages(x.Count))
 		c.Remedy = uniqueIDRemedy
 	}
 }
 
+// countRemoved returns the number of messages that a limit has removed before a consumer had them.
+func countRemoved(c *flows.Counts) uint64 { return c.Dropped - min(c.GivenUp, c.Dropped) }
+
 // listLosers returns the consumers among some that have lost messages in the period.
 func listLosers(groups []*group) (list []thing) {
 	for _, g := range groups {
-		if g.total.Dropped > 0 {
+		if countRemoved(&g.total) > 0 {
 			list = append(list, thing(g.key))
 		}
 	}
@@ -78,8 +78,11 @@ func listLosers(groups []*group) (list []thing) {
 func (j *judge) judgeLosses(a *account) {
 	byStream := make(map[string][]*group)
 	for _, g := range a.groups {
-		if g.key.Role == flows.Consume && g.total.Dropped > 0 {
+		if g.key.Role == flows.Consume && countRemoved(&g.total) > 0 {
 			byStream[g.key.Stream] = append(byStream[g.key.Stream], g)
+		}
+		if g.total.GivenUp > 0 && !j.IsOpen && !a.hasGivenUp[thing(g.key)] && g.key.Stream != flows.Other {
+			j.add(newGivenUpCandidate(g))
 		}
 	}
 	hasUnnamed := len(byStream[flows.Other]) > 0
@@ -87,7 +90,7 @@ func (j *judge) judgeLosses(a *account) {
 	for stream, groups := range byStream {
 		known := a.numLost[stream] + a.numLost[""]
 		// The flow of several consumers counts a removed message for each.
-		isUnexplained := func(g *group) bool { return g.total.Dropped > known && (known == 0 || isOneConsumer(g)) }
+		isUnexplained := func(g *group) bool { return countRemoved(&g.total) > known && (known == 0 || isOneConsumer(g)) }
 		if slices.ContainsFunc(groups, isUnexplained) {
 			j.addWithKnownPart(newLossCandidate(groups, hasUnnamed))
 		}
@@ -103,7 +106,7 @@ func (j *judge) judgeLosses(a *account) {
 // addWithKnownPart adds a loss according to the flows. It takes the place of the facts about a part of that loss.
 func (j *judge) addWithKnownPart(c *candidate) {
 	j.candidates = slices.DeleteFunc(j.candidates, func(part *candidate) bool {
-		isPart := part.Account == c.Account && part.Stream == c.Stream && part.Kind == c.Kind && (c.Kind == flows.KindRemoved || part.Consumer == c.Consumer)
+		isPart := part.Account == c.Account && part.Stream == c.Stream && part.Kind == c.Kind
 		if isPart {
 			c.Text += " That includes: " + part.Text
 			c.Remedy, c.explains = part.Remedy, append(c.explains, part.explains...)
@@ -111,6 +114,17 @@ func (j *judge) addWithKnownPart(c *candidate) {
 		return isPart
 	})
 	j.add(c)
+}
+
+// newGivenUpCandidate describes what a consumer has given up in the period, but does not have on its list now.
+func newGivenUpCandidate(g *group) *candidate {
+	c := g.newCandidate(flows.KindGivenUp, func(c *flows.Counts) flows.Ratio { return flows.NewRatio(c.GivenUp, 0) })
+	c.Client, c.Since = "", time.Time{}
+	c.about, c.explains = nil, []thing{thing(g.key)}
+	c.weight = float64(g.total.GivenUp)
+	c.Text = fmt.Sprintf("%s has given up %s at max_deliver in this period.", g.target(), countMessages(g.total.GivenUp))
+	c.Remedy = wording.Escape(fmt.Sprintf("midge failed %s says whether any are still to be handled.", shell.Quote(g.key.Stream)))
+	return c
 }
 
 func isOneConsumer(g *group) bool {
@@ -125,17 +139,13 @@ func newLossCandidate(groups []*group, hasUnnamed bool) *candidate {
 		named = groups
 	}
 	g := slices.MaxFunc(named, func(a, b *group) int {
-		return cmp.Or(cmp.Compare(a.total.Dropped, b.total.Dropped), cmp.Compare(b.key.Consumer, a.key.Consumer))
+		return cmp.Or(cmp.Compare(countRemoved(&a.total), countRemoved(&b.total)), cmp.Compare(b.key.Consumer, a.key.Consumer))
 	})
-	kind := flows.KindRemoved
-	if slices.ContainsFunc(g.flows, func(f *flows.Flow) bool { return f.Dropped > 0 && f.Client != flows.Other }) { // a worker has had it
-		kind = flows.KindGivenUp
-	}
-	c := g.newCandidate(kind, func(c *flows.Counts) flows.Ratio { return flows.NewRatio(c.Dropped, 0) })
+	c := g.newCandidate(flows.KindRemoved, anyMessage)
 	c.Client, c.Since = "", time.Time{}
 	c.about, c.explains = nil, listLosers(groups)
-	c.weight = float64(g.total.Dropped)
-	c.Text = fmt.Sprintf("%s has lost at least %s to max_deliver or a limit of its stream", g.target(), countMessages(g.total.Dropped))
+	c.weight = float64(countRemoved(&g.total))
+	c.Text = fmt.Sprintf("%s has lost at least %s to max_deliver or a limit of its stream", g.target(), countMessages(countRemoved(&g.total)))
 	others := wording.CountThousands(uint64(len(groups)-1), "other consumer")
 	if len(groups) > 1 && hasUnnamed {
 		c.Text += "; likewise at least " + others

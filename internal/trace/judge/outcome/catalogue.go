@@ -33,6 +33,7 @@ const (
 	MaxDeliveries
 	MaxDeliveriesByNAK
 	Terminated
+	Dismissed
 	Lost
 	LostUnacknowledged
 	ImpliedAfterNAK
@@ -40,6 +41,7 @@ const (
 	TimedOut
 	NotPushed
 	NotPulled
+	AwaitsRetry
 	Unacknowledged
 	Implied
 	Superseded
@@ -64,6 +66,7 @@ const (
 	CopyDiscarded
 	CopyWaits
 	CopyUnknown
+	CopyElsewhere
 	Unfollowed
 
 	// A record of the history
@@ -74,6 +77,9 @@ const (
 	MaybeStored
 	MaybeRetried
 	AcknowledgedLater
+	DeliveredAgain
+	Repeated
+	MaybeRepeated
 	ReadAgain
 	ConsumerGone
 	SettledSince
@@ -88,12 +94,15 @@ const (
 
 // publishAgain is the only way to get one message to a consumer that is past it. Within the duplicate window, the
 // stream would discard it under its old id.
-const publishAgain = "publish the message again, with a new Nats-Msg-Id"
+const (
+	publishAgain = "publish the message again, with a new Nats-Msg-Id"
+	deliverAgain = "have it delivered again with midge retry" // unless it is gone
+)
 
 const (
 	ifNeeded     = "If the consumer needs it, " + publishAgain + "."
 	ifNotHandled = "Check whether the client has handled it, or still does. Only if not, " + publishAgain + "."
-	afterNAK     = "Find out why the client sends a NAK, and then " + publishAgain + "."
+	whyNAK       = "Find out why the client sends a NAK, and then "
 )
 
 // In a clause, {name} and {detail} stand for those of the finding. {has} and {was} agree with the number of names.
@@ -112,19 +121,24 @@ var catalogue = [...]struct {
 
 	MaxDeliveries: {
 		Failed, "given up: max deliveries", "{name} {has} given it up after max deliveries",
-		"Find out why the client does not acknowledge it. Unless the work was done anyway, " + publishAgain + ".",
+		"Find out why the client does not acknowledge it. Unless the work was done anyway, " + deliverAgain + ".",
 	},
-	MaxDeliveriesByNAK: {Failed, "given up: max deliveries", "{name} {has} given it up after max deliveries", afterNAK},
-	Terminated:         {Failed, "terminated", "{name} {has} terminated it", "Find out why the client has terminated it. " + ifNeeded},
+	MaxDeliveriesByNAK: {Failed, "given up: max deliveries", "{name} {has} given it up after max deliveries", whyNAK + deliverAgain + "."},
+	Terminated: {
+		Failed, "terminated", "{name} {has} terminated it", "Find out why the client has terminated it. If the consumer needs it, " + deliverAgain + ".",
+	},
+	Dismissed:          {Failed, "dismissed", "it has failed for {name}, and was dismissed", ifNeeded},
 	Lost:               {Failed, "removed first", "{name} had not acknowledged it when it was removed", ifNeeded},
 	LostUnacknowledged: {Failed, "removed first", "{name} had not acknowledged it when it was removed", ifNotHandled},
 	ImpliedAfterNAK: {
-		Failed, "not redelivered", "{name} will not redeliver it after its NAK, because a later message was acknowledged with ack_policy all", afterNAK,
+		Failed, "not redelivered", "{name} will not redeliver it after its NAK, because a later message was acknowledged with ack_policy all",
+		whyNAK + publishAgain + ".",
 	},
 	NAK:            {UnderWay, "still waiting", "{name} {has} got a NAK for it", ""},
 	TimedOut:       {UnderWay, "still waiting", "{name} {has} let it time out", ""},
 	NotPushed:      {UnderWay, "still waiting", "{name} {has} not delivered it", ""},
 	NotPulled:      {UnderWay, "still waiting", "{name} {has} not pulled it", ""},
+	AwaitsRetry:    {UnderWay, "waits for its retry", "{name} {has} yet to deliver it again", ""},
 	Unacknowledged: {UnderWay, "no answer yet", "{name} {has} not acknowledged it yet", ""},
 	Implied:        {Unknown, "implied by ack_policy", "for {name}, ack_policy only implies an acknowledgement", ""},
 	Superseded:     {Unknown, "replaced first", "{name} had not acknowledged it when a newer message replaced it", ""},
@@ -148,6 +162,7 @@ var catalogue = [...]struct {
 	CopyDiscarded:     {Failed, "discarded", "{name} {has} discarded the copy ({detail})", ""},
 	CopyWaits:         {UnderWay, "still waiting", "it is not yet copied to {name}", ""},
 	CopyUnknown:       {Unknown, "unknown", "whether it was copied to {name} is unknown", ""},
+	CopyElsewhere:     {Unknown, "not followed", "what became of its copy in another account or domain is unknown; search there", ""},
 	Unfollowed:        {Unknown, "then not followed", "what happened after {detail}", ""},
 
 	Dropped:           {Failed, "dropped", "", ""},
@@ -157,6 +172,9 @@ var catalogue = [...]struct {
 	MaybeRetried:      {Unknown, "no known loss", "a retry may have been stored and acknowledged since, and have left the duplicate window", ""},
 	MaybeStored:       {Unknown, "no known loss", "{detail} has the same id, but whether that is the same message is unknown", ""},
 	AcknowledgedLater: {Done, "no loss", "no loss, because another delivery was acknowledged", ""},
+	Repeated:          {Done, "no loss", "no loss, because the worker has done that work again, and has acknowledged it", ""},
+	MaybeRepeated:     {Unknown, "no known loss", "the worker may have done that work again; how often it has got its message is no longer known", ""},
+	DeliveredAgain:    {Done, "no loss", "no loss so far, because the consumer delivers it again", ""},
 	ReadAgain:         {Done, "no loss", "no loss, because the client of an ordered consumer asks for it again", ""},
 	ConsumerGone:      {Unknown, "no known loss", "no known loss: that consumer is gone, and the client of an ordered consumer goes on with a new one", ""},
 	SettledSince:      {Unknown, "end unknown", "the consumer has settled it since, in an unknown way", ""},
@@ -263,6 +281,9 @@ func (f *Finding) Remedy() string {
 	remedy := catalogue[f.Code].remedy
 	if f.End != nil && f.Status() == Failed {
 		return f.End.Remedy()
+	}
+	if f.IsGone {
+		remedy = strings.Replace(remedy, deliverAgain, publishAgain, 1)
 	}
 	x := &drops.Record{Consumer: f.Name, RemovedBy: f.RemovedBy}
 	switch f.RemovedBy {

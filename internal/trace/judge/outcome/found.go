@@ -145,6 +145,30 @@ var attemptEnds = map[api.AttemptEnd]Code{
 
 var failureEnds = map[string]Code{api.FailedByNak: NAK, api.FailedByTimeout: TimedOut}
 
+// JudgeRepetition returns the Drop.Repetition for d, which has the trace id of m, but is about no message in a stream.
+// A worker passes that id on, and does all its work again when it gets m again.
+func (m *Found) JudgeRepetition(d *drops.Entry) (code Code) {
+	for i := range m.Consumers {
+		c := &m.Consumers[i]
+		if m.JudgeConsumer(c) != Acknowledged || d.Time.Before(m.Time) {
+			continue
+		}
+		if len(c.Attempts) == 0 && c.MayBeRedelivered {
+			code = MaybeRepeated
+		}
+		if len(c.Attempts) < 2 {
+			continue
+		}
+		first, last := c.Attempts[0], c.Attempts[len(c.Attempts)-1]
+		isSender := func(a api.Attempt) bool { return a.Client == nil || d.From == nil || a.Client.Name == d.From.Name }
+		isBetween := !d.Time.Before(first.Start) && d.Time.Before(last.Start)
+		if isBetween && last.End == api.AttemptAcknowledged && slices.ContainsFunc(c.Attempts[:len(c.Attempts)-1], isSender) {
+			return Repeated
+		}
+	}
+	return code
+}
+
 // JudgeAttempt returns how a delivery by the consumer c has ended.
 func JudgeAttempt(a *api.Attempt, c *api.ConsumerMessageState) Code {
 	switch {
@@ -162,6 +186,9 @@ func (m *Found) JudgeConsumer(c *api.ConsumerMessageState) Code {
 	if n := len(c.Attempts); n > 0 {
 		last = c.Attempts[n-1]
 	}
+	if c.Retrying && c.State != api.StateUnacknowledged {
+		return AwaitsRetry
+	}
 	isGone, isLost := m.Removal != nil || m.Damaged, (c.Missed && !c.Uncertain) || m.IsReplaced()
 	switch c.State {
 	case api.StateFiltered, api.StateBeforeStart:
@@ -174,6 +201,8 @@ func (m *Found) JudgeConsumer(c *api.ConsumerMessageState) Code {
 			return (a.End == api.AttemptAcknowledged && !a.Implied) || a.AcknowledgedAfter > 0
 		}
 		switch {
+		case c.Uncertain && m.Removal != nil && (m.RemovedBy == api.RemovedByUnknown || (m.IsWorkQueue && m.RemovedBy != api.RemovedByAck)):
+			return Settled // it may have been lost with no consumer to miss it
 		case !c.Implied || slices.ContainsFunc(c.Attempts, isOwn):
 			return Acknowledged
 		case c.Ordered: // its client asks again for what it misses
@@ -181,6 +210,9 @@ func (m *Found) JudgeConsumer(c *api.ConsumerMessageState) Code {
 		}
 		return Implied
 	case api.StateTerminated:
+		if c.Dismissed {
+			return Dismissed
+		}
 		return Terminated
 	case api.StateMaxDeliveries:
 		if c.LastFailure == api.FailedByNak {
@@ -219,6 +251,9 @@ type Drop struct {
 	MayBeRetried     bool   // the stream would no longer know of an acknowledged retry
 	HasFoundMessages bool   // the search has found any message
 	IsInWorkQueue    bool
+	// Repetition is Repeated or MaybeRepeated if the drop is, or may be, from an attempt that a later one has made
+	// good.
+	Repetition Code
 
 	// Only the remedy depends on these.
 	HasLeader bool          // the stream has one now
@@ -246,6 +281,8 @@ func (d *Drop) Judge() Code {
 		return ValueReplaced
 	case d.IsConflict() && drops.IsBucket(d.Stream):
 		return Conflict
+	case d.Repetition != 0:
+		return d.Repetition
 	case d.MayBeRetried:
 		return MaybeRetried
 	case m == nil, d.Reason == drops.StreamNoInterest.String() && m.State == api.MessageRemoved: // the latter has a sequence, but was never stored
@@ -279,6 +316,8 @@ func judgeForConsumer(d *drops.Entry, m *Found) Code {
 		return ReadAgain
 	case c.State == api.StateAcknowledged && (!c.Implied || d.Reason == drops.MaxDeliveries.String()):
 		return AcknowledgedLater
+	case d.IsGivenUp() && m.JudgeConsumer(c).Status() == UnderWay:
+		return DeliveredAgain
 	case c.State == api.StateSettled && d.IsSentByConsumer():
 		return SettledSince
 	}

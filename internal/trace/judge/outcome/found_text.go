@@ -22,6 +22,8 @@ func (m *Found) LabelState(c *api.ConsumerMessageState) string {
 		return strings.TrimSpace("does not match its filter " + wording.ListFunc(c.Filters, wording.Text))
 	case c.State == api.StateBeforeStart:
 		return "lies before its start"
+	case c.Dismissed:
+		return "failed, and dismissed"
 	case c.State == api.StateMaxDeliveries:
 		return "given up"
 	case c.State == api.StateSettled:

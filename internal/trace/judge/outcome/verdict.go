@@ -48,6 +48,8 @@ type Finding struct {
 	Detail string
 	// RemovedBy is the cause of the removal by which the message is lost.
 	RemovedBy api.RemovalCause
+	// IsGone is set if the stream no longer has the message of a consumer.
+	IsGone bool
 	// IsOutdated is set if the finding held when the stream stopped reporting.
 	IsOutdated bool
 	// End is the place on the message's way, if the finding is about that.
@@ -73,7 +75,8 @@ type Facts struct {
 // Stored is what is known about a message in one stream.
 type Stored struct {
 	Stream string
-	// Missing is CopyDiscarded, CopyWaits or CopyUnknown for a copy that the stream is not known to have.
+	// Missing is CopyDiscarded, CopyWaits, CopyUnknown or CopyElsewhere for a copy that the stream is not known to
+	// have.
 	Missing           Finding
 	IsCopy, HasCopies bool
 	IsWorkQueue       bool
@@ -217,6 +220,7 @@ func IsReplacement(removedBy api.RemovalCause, isWorkQueue bool) bool {
 // qualify returns the finding about a consumer, with what the stream adds to it.
 func (s *Stored) qualify(f Finding) Finding {
 	isReplaced := IsReplacement(s.RemovedBy, s.IsWorkQueue)
+	f.IsGone = s.RemovedBy != "" || (s.IsWorkQueue && f.Code == Terminated)
 	switch isLost := f.Code == Lost || f.Code == LostUnacknowledged; {
 	case isLost && isReplaced && drops.IsBucket(s.Stream):
 		f.Code = Replaced

@@ -165,7 +165,7 @@ func (b *builder) addEvent(e *trace.Life) {
 			s.Marks = append(s.Marks, Mark{Type: e.Type, Time: e.Time, Detail: e.Reason})
 		}
 	case trace.LifeRepublish:
-		s.Marks = append(s.Marks, Mark{Type: e.Type, Time: e.Time, Detail: e.To})
+		s.Marks = append(s.Marks, Mark{Type: e.Type, Time: e.Time, Detail: e.To, IsLast: e.IsLast})
 	case trace.LifeEnd:
 		if e.Reason != trace.FollowDone && e.Reason != trace.FollowRemoved {
 			s.Unfollowed, s.UnfollowedBy = e.Time, e.Reason
@@ -205,6 +205,7 @@ func (s *Stored) addFeederEvent(e *trace.Life) {
 		s.Missing, s.DiscardedBy = outcome.CopyDiscarded, e.Reason
 	case e.Type == trace.LifeCopy && !e.Implied:
 		s.Missing, s.Time = 0, e.Time
+		s.ListsConsumers = s.ListsConsumers || e.IsLast
 	case e.Type == trace.LifeCopy, e.Type == trace.LifeSkip: // a mirror or source that reconnects makes a new consumer
 		s.Missing = outcome.CopyUnknown
 	}

@@ -77,7 +77,7 @@ func (s *Stored) listFacts(p *placement) outcome.Stored {
 		facts.RemovedBy = cmp.Or(api.RemovalCause(mark.Detail), removalCauses[mark.Type], api.RemovedByUnknown)
 	}
 	for _, mark := range s.Marks {
-		if mark.Type == trace.LifeRepublish {
+		if mark.Type == trace.LifeRepublish && !mark.IsLast {
 			facts.RepublishedOn = mark.Detail
 		}
 	}

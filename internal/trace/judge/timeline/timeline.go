@@ -81,6 +81,7 @@ type Mark struct {
 	Type   trace.LifeType // trace.LifeExpire, trace.LifeDelete, trace.LifeRemove, trace.LifeFire or trace.LifeRepublish
 	Time   time.Time
 	Detail string // the subject of a republish, or the cause of a removal
+	IsLast bool   // see trace.Life
 }
 
 // Consumer is what one consumer has done with a stored message.

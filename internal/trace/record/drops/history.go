@@ -325,6 +325,13 @@ func (h *History) copyLists(accounts []string) (lists []itemList, since time.Tim
 	return lists, h.expiryLocked()
 }
 
+// MaxAge returns for how long the history keeps a record at most, or 0 if there is no such limit.
+func (h *History) MaxAge() time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.maxAge
+}
+
 // expiryLocked returns the time before which items are too old, which is zero if there is no such limit.
 func (h *History) expiryLocked() time.Time {
 	if h.maxAge == 0 {

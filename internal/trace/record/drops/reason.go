@@ -142,7 +142,7 @@ var reasons = [reasonCount + 1]struct {
 	},
 	MaxDeliveries: {
 		"max_deliveries", loss, "the consumer has reached max_deliver for it",
-		"Find out why the client does not acknowledge the message, and publish it again with a new Nats-Msg-Id. " +
+		"Find out why the client does not acknowledge the message, and then have it delivered again with midge retry. " +
 			"A higher max_deliver helps only later messages.",
 	},
 	Expired: {
@@ -185,7 +185,7 @@ var reasons = [reasonCount + 1]struct {
 	},
 	Terminated: {
 		"terminated", loss, "a client of the consumer has terminated it",
-		"Find out why the client has terminated the message. If it is still wanted, publish it again with a new Nats-Msg-Id.",
+		"Find out why the client has terminated the message. If it is still wanted and stored, have it delivered again with midge retry.",
 	},
 	BatchAbandoned: {
 		"batch_abandoned", loss, "its atomic batch was abandoned, so none of its messages is stored",

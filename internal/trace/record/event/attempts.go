@@ -213,12 +213,7 @@ func (o *Observer) currentAttempt(seq uint64) attempt {
 func (o *Observer) ensureList(seq uint64) *attemptList {
 	a, l := o.currentAttempt(seq), o.bySeq[seq]
 	if l == nil {
-		o.dropOldLists(limitGrowth(o.attemptListLimit(), len(o.lists)) - 1)
-		if o.bySeq == nil {
-			o.bySeq = make(map[uint64]*attemptList)
-		}
-		l = &attemptList{seq: seq}
-		o.bySeq[seq], o.lists = l, append(o.lists, l)
+		l = o.addList(seq)
 	}
 	if l.find(a.delivery) == nil {
 		l.add(a)
@@ -228,10 +223,29 @@ func (o *Observer) ensureList(seq uint64) *attemptList {
 	return l
 }
 
-// NoteRedelivery is called before the state counts a further delivery of a pending message, which may then wait for a
-// commit until it is sent.
-func (o *Observer) NoteRedelivery(seq uint64, now int64) {
-	o.ensureList(seq).add(attempt{delivery: o.countDeliveries(seq) + 1, start: now, end: Delivered})
+// addList returns a new list, to which the caller has to add an attempt.
+func (o *Observer) addList(seq uint64) *attemptList {
+	o.dropOldLists(limitGrowth(o.attemptListLimit(), len(o.lists)) - 1)
+	if o.bySeq == nil {
+		o.bySeq = make(map[uint64]*attemptList)
+	}
+	l := &attemptList{seq: seq}
+	o.bySeq[seq], o.lists = l, append(o.lists, l)
+	return l
+}
+
+// NoteRedelivery is called before the state counts a further delivery of a message, which may then wait for a commit
+// until it is sent. The message is pending, unless it is retried.
+func (o *Observer) NoteRedelivery(seq, delivery uint64, now int64) {
+	l := o.bySeq[seq]
+	if _, isPending := o.consumer.State().GetPending(seq); isPending {
+		l = o.ensureList(seq)
+	} else if l == nil {
+		l = o.addList(seq)
+	} else if e := o.FindEnding(seq); e.Is(GivenUp) && l.last().end == GivenUp { // which is no longer the end
+		l.last().end = e.After.Kind
+	}
+	l.add(attempt{delivery: delivery, start: now, end: Delivered})
 }
 
 // NoteDue is called for a pending message that has become due at the given time, if no timeout was seen. It may have
@@ -404,7 +418,7 @@ func (o *Observer) AddAttempts(s *api.ConsumerMessageState, seq uint64, now int6
 	case t != nil:
 		list = []attempt{t.asAttempt()}
 	case s.State == api.StateAcknowledged && seq <= o.listsForgottenUpTo:
-		s.Holder = nil
+		s.Holder, s.MayBeRedelivered = nil, true
 		s.Detail = cmp.Or(s.Detail, "the consumer no longer knows how often it was delivered")
 	}
 	for _, a := range list {

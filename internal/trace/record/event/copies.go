@@ -14,6 +14,9 @@ import (
 // only that the other stream is past a message. [D-40]
 const CopyReportHeader = "Midge-Copies"
 
+// LastCopyHeader is set beside it if the other stream passes its copies on to nobody.
+const LastCopyHeader = "Midge-Last-Copy"
+
 // maxDiscards keeps the header within a small max_payload.
 const maxDiscards = 16
 

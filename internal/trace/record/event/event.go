@@ -50,6 +50,7 @@ type Event struct {
 	// IsImplied is set if the event follows from one about a later message: a cumulative acknowledgement, or the
 	// progress of a mirror or source. Such an event has no client.
 	IsImplied bool
+	IsLast    bool // see trace.Life
 	Seq       uint64
 	Delivery  uint64               // the delivery that it is about, 1 for the first
 	Time      int64                // of the stream, in Unix nanoseconds

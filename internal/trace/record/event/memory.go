@@ -17,7 +17,7 @@ const (
 
 // charge brings the Observer's part of Shared.Bytes up to date.
 func (o *Observer) charge() {
-	numRanges := len(o.Unknown.ranges) + len(o.Inherited.ranges) + len(o.Passed.ranges) + cap(o.runs) + len(o.firstTries)
+	numRanges := len(o.Inherited.ranges) + len(o.Passed.ranges) + cap(o.runs) + len(o.firstTries)
 	size := int64(len(o.Endings)*endingBytes + len(o.lists)*(listBytes+o.longestList*attemptBytes) + numRanges*rangeBytes)
 	o.shared.Bytes += size - o.charged
 	o.charged = size
@@ -33,7 +33,7 @@ func (o *Observer) Close() {
 func (o *Observer) Shed(share float64) {
 	part := func(n int) int { return int(float64(n) * share) }
 	o.Endings = slices.Clone(o.keepLatestEndings(part(len(o.Endings))))
-	for _, set := range [...]*SeqRanges{&o.Unknown, &o.Inherited, &o.Passed} {
+	for _, set := range [...]*SeqRanges{&o.Inherited, &o.Passed} {
 		set.ranges = slices.Clone(set.keepLatest(part(len(set.ranges))))
 	}
 	o.dropOldLists(part(len(o.lists)))

@@ -16,9 +16,8 @@ import (
 // Consumer is what an Observer may ask of its consumer. It can change nothing.
 type Consumer interface {
 	State() *store.ConsumerState
+	Marks() *store.Marks
 	Config() *api.ConsumerConfig
-	// IsRemoved reports whether the stream has removed a message.
-	IsRemoved(seq uint64) bool
 }
 
 // Shared is what the observers of one stream have in common.
@@ -36,6 +35,8 @@ type Observer struct {
 	consumer Consumer
 	shared   *Shared
 	charged  int64 // its part of shared.Bytes
+
+	numEndings uint64
 
 	Outcomes
 	Holders
@@ -115,27 +116,25 @@ func (o *Observer) addLateAck(e *Event) (isNews bool) {
 	} else if t := o.findFirstTry(e.Seq); t != nil && e.Delivery == 1 {
 		t.isImplied = false
 	}
-	end := o.FindEnding(e.Seq)
-	mayBeRepeated := false
-	switch count := o.consumer.State().Redelivered[e.Seq]; {
-	case end == nil && count > 0: // only giving up leaves the count of a message that is not pending
-		end = o.addEnding(&Event{Kind: GivenUp, Seq: e.Seq, Delivery: count})
-	case end == nil && o.Abandoned.Has(e.Seq) && o.consumer.IsRemoved(e.Seq): // a purge records no endings
-		mayBeRepeated = e.Seq <= o.EndingsForgottenUpTo
-		end = o.addEnding(&Event{Kind: Removed, Seq: e.Seq, Delivery: e.Delivery})
-	case !end.Is(GivenUp) && !end.Is(Removed):
+	x := o.consumer.Marks().Find(e.Seq)
+	kind := EndOf(x.Outcome)
+	if kind != GivenUp && kind != Removed {
 		return isNews
+	}
+	end := o.FindEnding(e.Seq)
+	if !end.Is(kind) {
+		end = o.addEnding(&Event{Kind: kind, Seq: e.Seq, Delivery: max(uint64(x.Deliveries), e.Delivery)})
 	}
 	end.IsAcked, end.Time = true, e.Time
 	e.After.Kind = end.Kind
 	o.noteChange()
-	return !mayBeRepeated
+	return true
 }
 
 // addLateTermination takes the termination of a message that is not pending. It changes nothing if a client may have
 // acknowledged the message. It is news if only the acknowledgement of a later message has ended the wait for this one.
 func (o *Observer) addLateTermination(e *Event) (isNews bool) {
-	if end := o.FindEnding(e.Seq); end != nil && end.Kind != 0 {
+	if x := o.consumer.Marks().Find(e.Seq); x.Outcome.IsFailure() || x.Outcome == store.OutcomeDismissed {
 		return false
 	}
 	if o.mayBeAcknowledged(e.Seq) {
@@ -151,13 +150,11 @@ func (o *Observer) addLateTermination(e *Event) (isNews bool) {
 	return isNews
 }
 
-// mayBeAcknowledged reports whether a client may have acknowledged a message that is not pending and has no ending.
+// mayBeAcknowledged reports whether a client may have acknowledged a message that is not pending and has not failed.
 func (o *Observer) mayBeAcknowledged(seq uint64) bool {
 	policy := o.consumer.Config().AckPolicy
-	isGivenUp := o.consumer.State().Redelivered[seq] > 0 // only giving up leaves the count of a message that is not pending
-	isPurged := o.Abandoned.Has(seq) && o.consumer.IsRemoved(seq)
 	switch {
-	case policy == api.AckNone, isGivenUp, isPurged:
+	case policy == api.AckNone, o.consumer.Marks().Find(seq).Outcome == store.OutcomeRemovedPending:
 		return false
 	case policy == api.AckExplicit:
 		return true

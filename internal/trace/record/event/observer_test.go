@@ -16,11 +16,12 @@ type bench struct {
 	Observer
 	state  store.Consumer
 	config api.ConsumerConfig
+	marks  store.Marks
 }
 
 func (b *bench) State() *store.ConsumerState { return b.state.State() }
 func (b *bench) Config() *api.ConsumerConfig { return &b.config }
-func (b *bench) IsRemoved(uint64) bool       { return false }
+func (b *bench) Marks() *store.Marks         { return &b.marks }
 
 var anna, bert = &core.ClientIdentity{Name: "anna", ConnID: 7}, &core.ClientIdentity{Name: "bert", ConnID: 8}
 
@@ -40,7 +41,7 @@ func newBench(n, count uint64) *bench {
 
 func (b *bench) deliver(seq, delivery uint64, to *core.ClientIdentity) {
 	if delivery > 1 {
-		b.NoteRedelivery(seq, 10)
+		b.NoteRedelivery(seq, delivery, 10)
 	} else {
 		b.NoteAdvance(seq)
 	}
@@ -54,6 +55,10 @@ func (b *bench) answer(e Event) Event {
 	e.Time = 25
 	b.Observe(&e, isPending)
 	if e.Kind != Nak && e.Kind != TimedOut {
+		outcome := map[Kind]store.Outcome{GivenUp: store.OutcomeGivenUp, Terminated: store.OutcomeTerminated, Removed: store.OutcomeRemovedPending}[e.Kind]
+		if isPending || outcome == 0 {
+			b.marks.Apply(&store.MarkChange{Kind: store.SetMark, Mark: store.Mark{First: e.Seq, Last: e.Seq, Outcome: outcome}}, b.State())
+		}
 		b.state.Ack(e.Seq, false)
 	}
 	return e
@@ -142,7 +147,7 @@ func TestAttemptsAreBounded(t *testing.T) {
 
 	const maxBytes = 4 << 10
 	text := b.AppendTo(nil, b.head(), maxBytes)
-	if _, ok := b.Recall(text, b.head()); !ok || len(text) > maxBytes {
+	if _, ok := b.Recall(text, b.head(), nil); !ok || len(text) > maxBytes {
 		t.Fatalf("%d bytes, valid: %v", len(text), ok)
 	}
 	if got := b.listsForgottenUpTo + uint64(len(b.lists)); got != maxAttemptLists+5 {
@@ -205,10 +210,10 @@ func TestRecallOldOutcomes(t *testing.T) {
 	b.state.Ack(2, false)
 	b.state.Ack(6, false)
 
-	b.BeginTerm(store.State{})
-	b.Recall(text, b.head())
+	b.BeginTerm(1)
+	b.Recall(text, b.head(), &b.marks)
 	for i, want := range []bool{false, true, false, false, false, true} {
-		if got := b.Unknown.MayHave(uint64(i + 1)); got != want {
+		if got := b.marks.Find(uint64(i+1)).Outcome == store.OutcomeUnknown; got != want {
 			t.Errorf("message %d is unknown: %v", i+1, got)
 		}
 	}

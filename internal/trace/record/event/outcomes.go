@@ -7,8 +7,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A consumer's stored state does not say why a message is no longer pending. The leader therefore remembers every other
-// way in which it gets past a message. A message is known to be acknowledged if all of those can be ruled out. [I-21]
+// A consumer's marks say which messages it has left behind without an acknowledgement. The leader adds the details of
+// the latest, and tells those that a filter has excluded from the acknowledged ones. [I-21]
 
 const (
 	// maxEndings is how many given-up or terminated messages a consumer remembers.
@@ -17,10 +17,9 @@ const (
 	maxReasonBytes = 100
 	// maxInheritedRanges limits the ranges of the messages that were pending when the term began.
 	maxInheritedRanges = 4096
-	// maxSkippedRanges limits the ranges of the messages that a consumer has abandoned.
-	maxSkippedRanges = 32
 	// A filter makes a consumer pass over messages all the time. It keeps its share of maxPassedRangesPerStream,
-	// between maxSkippedRanges and maxPassedRanges. A range takes 24 bytes.
+	// between minPassedRanges and maxPassedRanges. A range takes 24 bytes.
+	minPassedRanges          = 32
 	maxPassedRanges          = 4096
 	maxPassedRangesPerStream = 16 * maxPassedRanges
 )
@@ -29,6 +28,19 @@ const (
 type End struct {
 	Kind    Kind // GivenUp, Terminated or Removed; 0 once a reset or a rollback has undone that
 	IsAcked bool // the client's acknowledgement came after that
+}
+
+// EndOf returns the kind of the event that leads to an outcome, or 0 if no delivery ends so.
+func EndOf(o store.Outcome) Kind {
+	switch o {
+	case store.OutcomeGivenUp:
+		return GivenUp
+	case store.OutcomeTerminated:
+		return Terminated
+	case store.OutcomeRemovedPending:
+		return Removed
+	}
+	return 0
 }
 
 // Ending describes a message that was given up, terminated or removed.
@@ -49,83 +61,42 @@ type Outcomes struct {
 	Endings              []Ending // the oldest first
 	EndingsForgottenUpTo uint64   // the highest sequence whose ending was dropped for lack of room
 
-	Unknown   SeqRanges // what was finished before the term began, unless an earlier leader has said how
 	Inherited SeqRanges // the messages that were pending when the term began
 	Passed    SeqRanges // the sequences that the consumer has moved past without delivering them
-	Abandoned SeqRanges // pending messages that a purge or reset has dropped
-
-	SkippedUpTo uint64 // up to here, a stored message may have been passed although it matches the filter
-	MissedUpTo  uint64 // up to here, a message may have been removed while it waited
 }
 
-// BeginTerm forgets which messages were acknowledged, because the consumer's state has just been loaded or rolled back.
-// msgs is the state of the stream.
-func (o *Observer) BeginTerm(msgs store.State) {
+// BeginTerm is called when the consumer's state has just been loaded or rolled back. Its first message was at startSeq.
+func (o *Observer) BeginTerm(startSeq uint64) {
 	st := o.consumer.State()
-	o.Unknown, o.Inherited = SeqRanges{}, SeqRanges{}
-	o.addUnknown(st, []store.SeqRange{{First: 1, Last: st.Delivered.Stream}})
+	o.Inherited = SeqRanges{}
 	for p := range st.EachPending {
 		o.Inherited.add(p.StreamSeq, p.StreamSeq, maxInheritedRanges)
 	}
 	o.Passed.removeFrom(st.Delivered.Stream + 1)
-	o.NoteMissed(max(msgs.FirstSeq, 1) - 1)
-	if msgs.Deleted > 0 {
-		o.NoteMissed(msgs.LastSeq)
+	if st.Delivered.Stream >= startSeq {
+		o.Passed.forgottenUpTo = st.Delivered.Stream
+		o.listsForgottenUpTo = st.Delivered.Stream
 	}
 	o.Holders = Holders{}
 	o.matchToState()
 }
 
-// addUnknown adds those sequences of the sorted ranges to o.Unknown that are not pending.
-func (o *Outcomes) addUnknown(st *store.ConsumerState, ranges []store.SeqRange) {
-	for p := range st.EachPending {
-		for len(ranges) > 0 && ranges[0].Last < p.StreamSeq {
-			o.Unknown.add(ranges[0].First, ranges[0].Last, maxInheritedRanges)
-			ranges = ranges[1:]
-		}
-		if len(ranges) > 0 && ranges[0].First <= p.StreamSeq {
-			o.Unknown.add(ranges[0].First, p.StreamSeq-1, maxInheritedRanges)
-			ranges[0].First = p.StreamSeq + 1
-		}
-	}
-	for _, r := range ranges {
-		o.Unknown.add(r.First, r.Last, maxInheritedRanges)
-	}
-}
-
-// NoteMissed notes that the messages up to seq may have been removed while they waited.
-func (o *Outcomes) NoteMissed(seq uint64) { o.MissedUpTo = max(o.MissedUpTo, seq) }
-
-// NoteSkipped notes that the consumer may have passed the messages up to seq although they match its filter.
-func (o *Outcomes) NoteSkipped(seq uint64) { o.SkippedUpTo = max(o.SkippedUpTo, seq) }
-
-// NoteAbandoned notes that a purge or reset drops a pending message.
-func (o *Outcomes) NoteAbandoned(seq uint64) { o.Abandoned.add(seq, seq, maxSkippedRanges) }
-
 // NoteAdvance is called before the consumer's position moves to nextSeq without a delivery of the messages in between.
 func (o *Observer) NoteAdvance(nextSeq uint64) {
 	if first := o.consumer.State().Delivered.Stream + 1; nextSeq > first {
 		share := maxPassedRangesPerStream / max(o.shared.NumConsumers, 1)
-		o.Passed.add(first, nextSeq-1, min(max(share, maxSkippedRanges), maxPassedRanges))
+		o.Passed.add(first, nextSeq-1, min(max(share, minPassedRanges), maxPassedRanges))
 		o.charge()
 	}
 }
 
 // NoteReset is called before the consumer's state is replaced by one that starts at seq.
 func (o *Observer) NoteReset(seq uint64) {
-	st := o.consumer.State()
-	for p := range st.EachPending {
-		if p.StreamSeq >= seq {
-			break
-		}
-		o.NoteAbandoned(p.StreamSeq)
-	}
-	if seq > st.Delivered.Stream+1 {
-		o.NoteSkipped(seq - 1)
-	}
-	o.NoteMissed(st.Delivered.Stream)
 	o.NoteAdvance(seq)
 	o.Passed.removeFrom(seq)
+	if st := o.consumer.State(); seq <= st.Delivered.Stream { // what it passes from now on, it may have delivered before
+		o.Passed.forgottenUpTo = max(o.Passed.forgottenUpTo, st.Delivered.Stream)
+	}
 	o.Inherited.removeFrom(seq)
 	o.forgetFrom(seq)
 	o.Holders = Holders{}
@@ -142,9 +113,13 @@ func (o *Observer) addEnding(e *Event) *Ending {
 		End: End{Kind: e.Kind}, After: e.After, Seq: e.Seq, Deliveries: max(e.Delivery, o.countDeliveries(e.Seq)),
 		Time: e.Time, Client: e.Client, Reason: reason,
 	})
+	o.numEndings++
 	o.noteChange()
 	return &o.Endings[len(o.Endings)-1]
 }
+
+// NumEndings returns a count that grows with each new ending.
+func (o *Observer) NumEndings() uint64 { return o.numEndings }
 
 func (o *Outcomes) keepLatestEndings(n int) []Ending {
 	return keepLatest(o.Endings, n, &o.EndingsForgottenUpTo, func(e Ending) uint64 { return e.Seq })
@@ -153,9 +128,7 @@ func (o *Outcomes) keepLatestEndings(n int) []Ending {
 // keepLatest forgets all but the latest n items of the lists that are saved. It does not change their memory.
 func (o *Outcomes) keepLatest(n int) {
 	o.Endings = o.keepLatestEndings(n)
-	for _, set := range [...]*SeqRanges{&o.Unknown, &o.Passed, &o.Abandoned} {
-		set.ranges = set.keepLatest(n)
-	}
+	o.Passed.ranges = o.Passed.keepLatest(n)
 }
 
 // FindEnding returns the latest ending of a message, or nil.

@@ -18,6 +18,8 @@ type Head struct {
 	ExclusiveSeq uint64
 	Delivered    store.SeqPair
 	NumRemoved   uint64 // grows with each message that the stream removes
+	MissedUpTo   uint64 // the last message that may have been removed before its delivery
+	StartSeq     uint64 // it is not saved
 	Evidence     string // encoded by the consumer
 }
 
@@ -25,19 +27,20 @@ type saved struct {
 	Head
 	Outcomes
 	attemptLog
+	savedMarks
 	pending []store.SeqRange // sorted; the last one may include other messages
 }
 
 func (s *saved) transfer(c *Codec) {
 	Number(c, &s.Created)
 	c.Epoch = s.Created
-	c.Fields(&s.ExclusiveSeq, &s.Delivered.Stream, &s.Delivered.Consumer, &s.NumRemoved, &s.SkippedUpTo, &s.MissedUpTo)
+	c.Fields(&s.ExclusiveSeq, &s.Delivered.Stream, &s.Delivered.Consumer, &s.NumRemoved, &s.skippedUpTo, &s.missedUpTo)
 	List(c, &s.pending, maxPassedRanges, func(r *store.SeqRange) {
 		n := r.Last - r.First
 		c.Fields(&r.First, &n)
 		r.Last = r.First + n
 	})
-	for _, set := range [...]*SeqRanges{&s.Unknown, &s.Passed, &s.Abandoned} {
+	for _, set := range [...]*SeqRanges{&s.unknown, &s.Passed, &s.abandoned} {
 		c.Fields(&set.forgottenUpTo)
 		List(c, &set.ranges, maxPassedRanges, func(r *store.SeqSpan) { c.Fields(r) })
 	}
@@ -68,7 +71,7 @@ func (s *saved) transfer(c *Codec) {
 func (o *Observer) AppendTo(b []byte, h Head, maxBytes int) []byte {
 	o.orderFirstTries()
 	for limit := min(maxBytes/typicalItemBytes, maxPassedRanges); limit > 0; limit /= 2 {
-		s := saved{h, o.Outcomes, o.attemptLog, listPending(o.consumer.State(), limit)}
+		s := saved{h, o.Outcomes, o.attemptLog, o.describeMarks(h.MissedUpTo, max(limit, 2)), listPending(o.consumer.State(), limit)}
 		s.keepLatest(limit)
 		s.lists = s.keepLatestLists(min(limit, o.attemptListLimit()))
 		s.lists = append(o.listOpenFirstAttempts(min(limit, o.attemptListLimit())-len(s.lists)), s.lists...)
@@ -124,14 +127,38 @@ func ParseEndings(text []byte) []Ending {
 }
 
 // Recall continues with what an earlier leader has saved, if that is about the consumer which now describes. It returns
-// the head that was saved. It follows BeginTerm.
-func (o *Observer) Recall(text []byte, now Head) (_ Head, ok bool) {
-	var s saved
+// the head that was saved. It follows BeginTerm. inferred is nil unless the state has no marks, and then gets them.
+func (o *Observer) Recall(text []byte, now Head, inferred *store.Marks) (_ Head, ok bool) {
+	st := o.consumer.State()
+	s, ok := o.parseSaved(text, now)
+	if !ok {
+		s = saved{}
+	}
+	if s.NumRemoved != now.NumRemoved || !ok {
+		s.missedUpTo = max(s.missedUpTo, now.MissedUpTo)
+	}
+	s.MissedUpTo = s.missedUpTo
+	if inferred != nil {
+		s.inferMarks(inferred, st, now.StartSeq)
+	}
+	if !ok {
+		return s.Head, false
+	}
+	s.Inherited = o.Inherited
+	if s.Delivered.Stream < st.Delivered.Stream {
+		s.Passed.forgottenUpTo, s.listsForgottenUpTo = st.Delivered.Stream, st.Delivered.Stream
+	}
+	o.Outcomes, o.attemptLog = s.Outcomes, s.attemptLog
+	o.matchToState()
+	return s.Head, true
+}
+
+func (o *Observer) parseSaved(text []byte, now Head) (s saved, ok bool) {
 	c := NewReader(text)
 	s.transfer(c)
 	isSame := !c.Bad && len(c.Rest) == 0 && s.Created == now.Created && s.ExclusiveSeq == now.ExclusiveSeq
 	if !isSame || s.Delivered.Stream > now.Delivered.Stream || s.Delivered.Consumer > now.Delivered.Consumer {
-		return Head{}, false
+		return s, false
 	}
 	mayBeImplied := o.consumer.Config().AckPolicy == api.AckAll // it is not saved which acknowledgements were
 	for i := range s.firstTries {
@@ -140,20 +167,12 @@ func (o *Observer) Recall(text []byte, now Head) (_ Head, ok bool) {
 	s.bySeq = make(map[uint64]*attemptList, len(s.lists))
 	for _, l := range s.lists {
 		if len(l.attempts) == 0 || s.bySeq[l.seq] != nil {
-			return Head{}, false
+			return s, false
 		}
 		s.bySeq[l.seq], s.longestList = l, max(s.longestList, len(l.attempts))
 		for i := range l.attempts {
 			l.attempts[i].isImplied = mayBeImplied && l.attempts[i].end == Acknowledged
 		}
 	}
-	st := o.consumer.State()
-	s.addUnknown(st, append(s.pending, store.SeqRange{First: s.Delivered.Stream + 1, Last: st.Delivered.Stream}))
-	s.Inherited = o.Inherited
-	if s.NumRemoved != now.NumRemoved {
-		s.MissedUpTo = max(s.MissedUpTo, o.MissedUpTo)
-	}
-	o.Outcomes, o.attemptLog = s.Outcomes, s.attemptLog
-	o.matchToState()
-	return s.Head, true
+	return s, true
 }

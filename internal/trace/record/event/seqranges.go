@@ -32,9 +32,6 @@ func (s *SeqRanges) Has(seq uint64) bool {
 	return slices.ContainsFunc(s.ranges, func(r store.SeqSpan) bool { return r.Contains(seq) })
 }
 
-// IsEmpty reports whether MayHave is false for all sequences.
-func (s *SeqRanges) IsEmpty() bool { return s.forgottenUpTo == 0 && len(s.ranges) == 0 }
-
 // MayHave reports whether seq is in the set, or may have been.
 func (s *SeqRanges) MayHave(seq uint64) bool { return seq <= s.forgottenUpTo || s.Has(seq) }
 

@@ -77,6 +77,7 @@ func (f *Finder) askAsOperator(q *flowsQuery) (*flows.Report, error) {
 func (f *Finder) finishFlows(r *flows.Report, q *flowsQuery) {
 	r.Finish()
 	if q.Findings {
+		r.IsOpen = q.IsOpen
 		r.Verdict = f.server.Judge(r)
 		r.Flows = slices.DeleteFunc(r.Flows, func(f flows.Flow) bool { return f.IsEmpty() }) // they came for their past
 	}

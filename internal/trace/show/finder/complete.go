@@ -1,34 +1,16 @@
 package finder
 
-// This file has the rule for what the absence of a record proves: nothing, unless the history covers the time in which
-// it would have been made. [I-20] [I-25]
+// This file has the rule for doubts about a trace: they need a record of a loss that could concern it. [I-20] [I-25]
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/internal/trace/record/drops"
 )
-
-var errShortHistory = errors.New("the history, which knows of lost messages and deleted consumers, does not reach back that far")
-
-// checkReach returns why the servers may have lost records of the streams from after the time since, or nil. Each
-// server counts, because a stream may have been led by any, and a message may be dropped on any.
-func (s *Search) checkReach(histories []drops.Coverage, since time.Time, streams ...string) error {
-	for _, stream := range streams {
-		if facts := s.streams[stream]; facts != nil && facts.memorySince.After(since) {
-			return fmt.Errorf("stream %s is in memory, and its server has since restarted", stream)
-		}
-	}
-	if slices.ContainsFunc(histories, func(c drops.Coverage) bool { return c.IsCut && c.Since.After(since) }) {
-		return errShortHistory
-	}
-	return nil
-}
 
 // checkTraces adds an Unknown if a message with one of the trace ids may be lost without a record.
 func (s *Search) checkTraces(ctx context.Context) {
@@ -45,12 +27,8 @@ func (s *Search) checkTraces(ctx context.Context) {
 		q.Since = since.Add(-drops.MaxSpan)
 	}
 	answer := s.askForReason(ctx, q)
-	doubts := []error{s.checkReach(answer.Searched, since, slices.Sorted(maps.Keys(s.streams))...)}
 	for _, d := range answer.Drops {
-		doubts = append(doubts, s.checkUnlisted(&d, since, drops.Combine(answer.Searched, "").Restarted))
-	}
-	for _, err := range doubts {
-		if err != nil {
+		if err := s.checkUnlisted(&d, since, drops.Combine(answer.Searched, "").Restarted); err != nil {
 			s.addUnknown(Unknown{What: UnknownTraces, Err: err})
 		}
 	}
@@ -70,13 +48,18 @@ func (s *Search) checkUnlisted(d *drops.Entry, since, restarted time.Time) error
 			return fmt.Errorf("stream %s may have since removed messages whose acknowledgements were only implied", d.Stream)
 		}
 	case d.LostIf == drops.IfRestarted:
-		if !isSameStream && restarted.After(since) {
+		if (!isSameStream && restarted.After(since)) || (isSameStream && facts.mayHaveLostMemory(since)) {
 			return fmt.Errorf("stream %s was in memory, and a server has since restarted", d.Stream)
 		}
 	default:
 		return fmt.Errorf("stream %s has since lost unhandled messages whose ids have no record", d.Stream)
 	}
 	return nil
+}
+
+// mayHaveLostMemory reports whether a restart may have taken messages from after the given time out of the stream.
+func (f *streamFacts) mayHaveLostMemory(since time.Time) bool {
+	return f.memorySince.After(since) && (!f.isReplicated || !f.removedUpTo.Before(since))
 }
 
 // findBeginning returns the time of the oldest thing found, or zero if no time is known.

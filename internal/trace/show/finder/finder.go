@@ -108,6 +108,7 @@ type streamFacts struct {
 	moreCopies   bool
 	republishes  bool
 	isWorkQueue  bool
+	isReplicated bool
 	removesAcked bool              // it is a work queue or an interest stream
 	memorySince  time.Time         // a memory stream may have lost earlier messages and records; zero for file storage
 	removedUpTo  time.Time         // as in api.FindResponse
@@ -289,7 +290,7 @@ func (s *Search) addResponse(stream string, resp *api.FindResponse, accept func(
 	if resp.RemovedUpTo.After(facts.removedUpTo) {
 		facts.removedUpTo = resp.RemovedUpTo
 	}
-	facts.memorySince = resp.LeaderStarted
+	facts.memorySince, facts.isReplicated = resp.LeaderStarted, resp.ServerStarted.IsZero()
 	s.result.IsImported = s.result.IsImported || resp.Imported
 	if len(resp.Messages) > 0 {
 		facts.copiedTo, facts.moreCopies = resp.CopiedTo, resp.MoreCopies

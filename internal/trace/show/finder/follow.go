@@ -5,10 +5,8 @@ package finder
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 
 	"github.com/midge-nats/midge/internal/base/distinct"
 	"github.com/midge-nats/midge/internal/base/group"
@@ -19,8 +17,6 @@ import (
 
 // maxFollowedTraces limits the trace ids that a search follows, because it reads all streams again for each.
 const maxFollowedTraces = 4
-
-var errTraceIDForgotten = errors.New("the message was removed, and its stream has lost its trace id, if it had one")
 
 // traceID returns the trace id of m, or "".
 func (m *Message) traceID() string {
@@ -47,15 +43,11 @@ func (s *Search) followTraces(ctx context.Context, streams []string) {
 		r.TraceIDs = distinct.Append(r.TraceIDs, d.TraceID)
 	}
 	r.TraceIDs = slices.DeleteFunc(r.TraceIDs, func(id string) bool { return id == "" })
-	isForgotten := slices.ContainsFunc(s.sortedMessages(), func(m *Message) bool { return m.TraceIDForgotten })
-	if q.Stream != "" && (isForgotten || len(r.TraceIDs) > 0) {
-		streams = s.listStreams(ctx)
-	}
 	if len(r.TraceIDs) == 0 {
-		if isForgotten && s.mayHaveTraceIDs(ctx, streams) {
-			s.addUnknown(Unknown{What: UnknownTraces, Err: errTraceIDForgotten})
-		}
 		return
+	}
+	if q.Stream != "" {
+		streams = s.listStreams(ctx)
 	}
 	if len(r.TraceIDs) > maxFollowedTraces {
 		r.TraceIDs = r.TraceIDs[:maxFollowedTraces]
@@ -82,32 +74,6 @@ func (s *Search) followTraces(ctx context.Context, streams []string) {
 		g.Wait()
 	}
 	s.completeMessages(ctx)
-}
-
-// mayHaveTraceIDs reports whether any stored or dropped message of the account may have a trace id. If none has, it
-// does not matter which one a removed message had.
-func (s *Search) mayHaveTraceIDs(ctx context.Context, streams []string) bool {
-	isTraced := func(d drops.Entry) bool { return d.TraceID != "" || d.Reason == drops.Unlisted.String() }
-	for _, reason := range []string{"", drops.Unlisted.String()} {
-		answer := s.sendDropQuery(ctx, drops.Query{Reason: reason, Limit: drops.MaxLimit})
-		if answer == nil || answer.More || answer.Restricted || slices.ContainsFunc(answer.Drops, isTraced) {
-			return true
-		}
-		if s.checkReach(answer.Searched, findBeginning(s.sortedMessages(), s.result.Drops)) != nil {
-			return true
-		}
-	}
-	var mayHave atomic.Bool
-	note := func(*Message) bool {
-		mayHave.Store(true)
-		return false
-	}
-	group.ForEach("find", streams, maxOpenStreams, func(stream string) {
-		if _, err := s.runSteps(ctx, stream, api.FindRequest{TraceID: api.AnyTraceID, Limit: 1}, note); err != nil {
-			mayHave.Store(true)
-		}
-	})
-	return mayHave.Load()
 }
 
 // isRelated reports whether one of r.Drops was found only by its trace id.

@@ -1,6 +1,7 @@
 package finder
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/midge-nats/midge/internal/trace/judge/outcome"
@@ -37,6 +38,20 @@ func (r *Result) judge(d *drops.Entry) outcome.Code {
 		facts.MayBeOther = d.Seq == 0 && r.compare(m, d) == maybeSame
 	} else {
 		facts.MayBeRetried = r.mayHaveForgottenRetry(d)
+		facts.Repetition = r.judgeRepetition(d)
 	}
 	return facts.Judge()
+}
+
+// judgeRepetition returns the outcome.Drop.Repetition for a drop that is about none of the found messages.
+func (r *Result) judgeRepetition(d *drops.Entry) (code outcome.Code) {
+	if d.TraceID == "" || d.ID != "" || d.Seq != 0 || d.Consumer != "" { // a message with an id would be found if it was sent again
+		return 0
+	}
+	for _, m := range r.Messages {
+		if m.traceID() == d.TraceID && code != outcome.Repeated {
+			code = cmp.Or(m.JudgeRepetition(d), code)
+		}
+	}
+	return code
 }

@@ -48,7 +48,7 @@ func FormatResult(r *Result, q *Query, connect ConnectFlags, now time.Time) stri
 		case m != nil && d.IsDuplicate() && !d.IsOtherMessage():
 			duplicates[m] = append(duplicates[m], d)
 		case c != nil && (c.Missed || c.State == api.StateTerminated || c.State == api.StateMaxDeliveries) && (m.Removal != nil || d.IsGivenUp()),
-			c != nil && r.judge(d) == outcome.ValueReplaced,
+			c != nil && (r.judge(d) == outcome.ValueReplaced || r.judge(d) == outcome.DeliveredAgain),
 			d.Reason == drops.MaxDeliveries.String() && r.judge(d) == outcome.AcknowledgedLater:
 			// The consumer's line says the same.
 		default:
@@ -244,6 +244,9 @@ func (t *resultText) describeState(m *Message, c *api.ConsumerMessageState) stri
 		text += deliveries
 		if c.Reason != "" {
 			text += ", with the reason " + strconv.Quote(c.Reason)
+		}
+		if c.Retrying {
+			text += ", and waits for its retry"
 		}
 	case api.StateAcknowledged:
 		if c.Deliveries > 1 && c.Time == nil { // a late acknowledgement has a detail that continues the word

@@ -37,7 +37,7 @@ func TestFindText(t *testing.T) {
 	}
 	const want = `ORDERS 17  orders.new  stored 14:02:11 (38m19s ago); sent again at 14:02:13, a duplicate
   billing   given up at 14:09:40, after 5 deliveries, the last to mailer
-            Remedy: Find out why the client does not acknowledge it. Unless the work was done anyway, publish the message again, with a new Nats-Msg-Id.
+            Remedy: Find out why the client does not acknowledge it. Unless the work was done anyway, have it delivered again with midge retry.
   packing   acknowledged
   archive   waiting, behind 1,204 others
   returns   does not match its filter orders.returned

@@ -87,6 +87,9 @@ func (m *Message) measureAge(now time.Time) time.Duration {
 
 // addMissingCopies adds to s the copies of m that were not found, unless their streams do not want them.
 func (m *Message) addMissingCopies(s *timeline.Stored) {
+	if m.CopiedElsewhere {
+		s.Copies = append(s.Copies, &timeline.Stored{CopiedBy: trace.LifeCopy, Missing: outcome.CopyElsewhere})
+	}
 	if m.facts == nil {
 		return
 	}

@@ -45,10 +45,17 @@ func (s *Search) findBacklogs(ctx context.Context) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, m := range s.result.Messages {
-			mayLackRecord := m.Stream == q.Stream && !m.LeftAt.IsZero() && s.checkReach(answer.Searched, m.LeftAt, m.Stream) != nil
+			mayLackRecord := m.Stream == q.Stream && !m.LeftAt.IsZero() && m.mayLackRecordOfLeaving(answer.Searched)
 			m.Abandoned = m.Abandoned || mayLackRecord || slices.ContainsFunc(answer.Drops, m.wasLeftBy)
 		}
 	})
+}
+
+// mayLackRecordOfLeaving reports whether the servers may have lost the records from m.LeftAt. Each server counts,
+// because any may have led the stream.
+func (m *Message) mayLackRecordOfLeaving(histories []drops.Coverage) bool {
+	isShort := func(c drops.Coverage) bool { return c.IsCut && c.Since.After(m.LeftAt) }
+	return m.facts.memorySince.After(m.LeftAt) || slices.ContainsFunc(histories, isShort)
 }
 
 // wasLeftBy reports whether the deleted consumer of d may have left m, and no consumer of that name has taken it over.
