@@ -53,6 +53,10 @@ func startBrokenShop(t *testing.T) string {
 	for range 3 {
 		check(nil, harness.Request(t, mailer, "$JS.API.CONSUMER.MSG.NEXT.ORDERS.billing", "1").Ack())
 	}
+	check(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "shipping"}))
+	for range 5 {
+		harness.Request(t, app, harness.Request(t, app, "$JS.API.CONSUMER.MSG.NEXT.ORDERS.shipping", "1").Reply, "+TERM")
+	}
 	harness.PublishMsg(t, app, &nats.Msg{Subject: "order.new", Header: nats.Header{"Nats-Msg-Id": {markup}}})
 	check(mailer.Subscribe("price.get", func(m *nats.Msg) { m.Respond(nil) }))
 	harness.Flush(t, mailer)
@@ -88,6 +92,8 @@ func checkInvestigation(t *testing.T, b *browser) {
 		/(Problem|Note)\s+.*removed 1 message[^]*Remedy/.test(text(".note-list"))`)
 	b.click(`.heading [href$="ORDERS"]`)
 	look("causes", `/billing\s+ack_denied[^]*returns\s+filter_matches_nothing[^]*archive\s+healthy/.test(text("#consumers"))`)
+	b.click(`#consumers [href$="shipping"]`)
+	look("failed", `/o-4711[^]*terminated[^]*<img/.test(text("#failed")) && /midge retry ORDERS shipping --all/.test(text("main"))`)
 	b.click(`nav [href$="streams"]`)
 	look("stuck", `all("#stuck tr").length === 2`)
 	search(markup)

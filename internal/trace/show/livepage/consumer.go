@@ -36,6 +36,46 @@ type ConsumerDetail struct {
 	Unacked int           `json:"unacked"` // -1 if unknown
 	Pending []PendingView `json:"pending"` // the oldest unacknowledged messages
 	Time    time.Time     `json:"time"`    // by the clock of the times in Pending
+	Failed  *FailedView   `json:"failed,omitempty"`
+}
+
+// FailedView has a consumer's failed messages, and the commands for them. [I-93]
+type FailedView struct {
+	Total  uint64              `json:"total"`
+	Oldest []FailedMessageView `json:"oldest"`
+	List   string              `json:"list"`
+	Retry  string              `json:"retry"`
+}
+
+// FailedMessageView is a message that a consumer has given up or terminated.
+type FailedMessageView struct {
+	Seq        uint64    `json:"seq,string"`
+	Subject    string    `json:"subject"`
+	ID         *Link     `json:"id,omitempty"`
+	Cause      string    `json:"cause"`
+	Deliveries uint64    `json:"deliveries"`
+	Stored     time.Time `json:"stored,omitzero"` // zero if the stream no longer has it
+	IsRetrying bool      `json:"retrying"`
+}
+
+// newFailedView returns nil if the consumer has no failed messages.
+func newFailedView(x *api.ConsumerExplanation) *FailedView {
+	if x.Failed == nil || x.Failed.Total == 0 {
+		return nil
+	}
+	names := shell.Quote(x.Stream) + " " + shell.Quote(x.Consumer)
+	v := &FailedView{Total: x.Failed.Total, Oldest: []FailedMessageView{}, List: "midge failed " + names, Retry: "midge retry " + names + " --all --wait 1m"}
+	for _, m := range x.OldestFailed {
+		id := searchLink(m.ID)
+		if id != nil && m.Truncated { // a search would find nothing
+			id.Address = ""
+		}
+		v.Oldest = append(v.Oldest, FailedMessageView{
+			Seq: m.Seq, Subject: tracepage.SanitizeText(m.Subject), ID: id, Cause: tracepage.SanitizeText(string(m.Cause)),
+			Deliveries: m.Deliveries, Stored: m.Time, IsRetrying: m.Retrying,
+		})
+	}
+	return v
 }
 
 // NoteView is something besides the cause that may explain missing, repeated or late messages. [I-15]
@@ -125,6 +165,7 @@ func (d *ConsumerDetail) setExplanation(x *api.ConsumerExplanation) {
 	d.Waiting = int64(x.NumPending)
 	d.Unacked = x.NumAckPending
 	d.Time = x.Time
+	d.Failed = newFailedView(x)
 	for _, m := range x.Pending {
 		p := PendingView{
 			Seq: m.Seq, Subject: tracepage.SanitizeText(m.Subject), ID: searchLink(m.ID), Deliveries: m.Deliveries,

@@ -1,4 +1,4 @@
-// The view of one consumer: why it is stuck, and its oldest unacknowledged messages.
+// The view of one consumer: why it is stuck, and its oldest unacknowledged and failed messages.
 import { html } from "./dom.js";
 import { count, duration } from "./format.js";
 import { badge, command, entries, facts, heading, linkTo, mapButton, name, panel, sentence, servedLink, serverLink, small, table, unanswered, verdict } from "./widgets.js";
@@ -50,6 +50,23 @@ function pendingTable(c) {
   ]);
 }
 
+/**
+ * @param {import("./types.js").Failed} failed
+ * @param {string} now
+ */
+function failedPanel({ total, oldest, list, retry }, now) {
+  const messages = table("failed", oldest, "They are too old to be listed.", [
+    { title: "Subject", kind: "full", cell: m => html("code", {}, name(m.subject || "–")) },
+    { title: "Sequence", kind: "number", cell: m => m.seq },
+    { title: "ID", kind: "double", cell: m => m.id ? servedLink(m.id.address, m.id.text) : "–" },
+    { title: "Cause", kind: "double", cell: m => [m.cause === "terminated" ? "terminated" : "given up", m.retrying && small("being retried")] },
+    { title: "Deliveries", kind: "number", cell: m => count(m.deliveries) },
+    { title: "Stored", cell: m => m.stored ? duration(Math.max(1, Date.parse(now) - Date.parse(m.stored))) + " ago" : "no longer" },
+  ]);
+  const commands = entries({ "To list them": command(list), "To deliver them again": command(retry) });
+  return panel("Failed messages", total > oldest.length && `The oldest ${oldest.length} of ${count(total)}`, messages, commands);
+}
+
 /** @type {import("./types.js").View} */
 export const consumers = {
   title: "Consumer",
@@ -68,6 +85,7 @@ export const consumers = {
       })),
       noteList(c.notes),
       c.waiting >= 0 && facts({ Undelivered: count(c.waiting), "Ack pending": count(c.unacked), Leader: c.server ? serverLink(c.server) : "–" }),
+      c.failed && failedPanel(c.failed, c.time),
       c.server && panel("Pending messages", c.unacked > c.pending.length && `The oldest ${c.pending.length} of ${count(c.unacked)}`, pendingTable(c)),
     ];
   },

@@ -40,9 +40,12 @@ export {};
  *   timeline: Timeline, subject: string, consumer: string, command: string}} FlowDetail
  * @typedef {{seq: string, subject: string, id?: PageLink, deliveries: number, first?: string, next?: string, holder: string, user: string,
  *   server: string}} Pending
+ * @typedef {{seq: string, subject: string, id?: PageLink, cause: string, deliveries: number, stored?: string, retrying: boolean}} FailedMessage
+ * @typedef {{total: number, oldest: FailedMessage[], list: string, retry: string}} Failed
  * @typedef {{problem: boolean, text: string, remedy: string, command: string, consumer?: PageLink}} Note
  * @typedef {{account: string, stream: string, streamKey: string, name: string, server: string, cause: string, verdict: string, remedy: string,
- *   also: string[], notes?: Note[], unchecked: string, command: string, waiting: number, unacked: number, pending: Pending[], time: string}} ConsumerDetail
+ *   also: string[], notes?: Note[], unchecked: string, command: string, waiting: number, unacked: number, pending: Pending[], time: string,
+ *   failed?: Failed}} ConsumerDetail
  * @typedef {DropExample & {account: string, reason: string, text: string, loss: boolean}} FoundDrop
  * @typedef {{text: string, address: string}} PageLink
  * @typedef {FoundDrop & {gone: boolean, then: string, now: string, idSearch?: PageLink, traceSearch?: PageLink,
