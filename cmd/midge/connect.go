@@ -188,6 +188,12 @@ const unknownAuthorityAdvice = "give the authority that signed the server's cert
 // dialer is nil, except in the tests that run the commands on a simulated network.
 var dialer nats.CustomDialer
 
+// reconnectForever is the option of a command that outlasts its server.
+func reconnectForever(o *nats.Options) error {
+	o.AllowReconnect, o.MaxReconnect = true, -1
+	return nil
+}
+
 // options returns the nats.go connection options for the flags. It never prompts for a password, because the commands
 // may run in scripts.
 func (c *connectFlags) options(name string, timeout time.Duration) ([]nats.Option, error) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/spf13/pflag"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
@@ -33,7 +34,7 @@ func (f *jetStreamFlags) register(flags *pflag.FlagSet) {
 }
 
 // connect returns a client of the selected API. The caller must close its connection.
-func (f *jetStreamFlags) connect(c *connectFlags, name string, timeout time.Duration) (*jsclient.Client, error) {
+func (f *jetStreamFlags) connect(c *connectFlags, name string, timeout time.Duration, more ...nats.Option) (*jsclient.Client, error) {
 	if err := c.mergeSettingSources(); err != nil {
 		return nil, err
 	}
@@ -44,7 +45,7 @@ func (f *jetStreamFlags) connect(c *connectFlags, name string, timeout time.Dura
 	if err != nil {
 		return nil, err
 	}
-	nc, err := c.connect(name, timeout)
+	nc, err := c.connect(name, timeout, more...)
 	if err != nil {
 		return nil, err
 	}

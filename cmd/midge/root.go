@@ -14,8 +14,8 @@ import (
 
 // commandNames are the names of the subcommands, including the hidden ones that cobra uses for shell completion.
 var commandNames = []string{
-	"check", "completion", "demo", "dev", "explain", "find", "flows", "healthcheck", "help", "interest-audit", "js", "man", "store", "trace", "version",
-	cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd,
+	"check", "completion", "demo", "dev", "explain", "failed", "find", "flows", "healthcheck", "help", "interest-audit", "js", "man", "retry",
+	"store", "trace", "version", cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd,
 }
 
 func isCommand(word string) bool {
@@ -66,7 +66,7 @@ func (p *program) rootCommand() *cobra.Command {
 	})
 	root.AddCommand(
 		p.checkCommand(), p.demoCommand(), p.devCommand(), p.explainCommand(), p.findCommand(), p.flowsCommand(), p.healthcheckCommand(),
-		p.auditCommand(), p.storeCommand(), p.jsCommand(), p.traceCommand(), p.versionCommand(), p.manCommand(),
+		p.failedCommand(), p.retryCommand(), p.auditCommand(), p.storeCommand(), p.jsCommand(), p.traceCommand(), p.versionCommand(), p.manCommand(),
 	)
 	root.InitDefaultCompletionCmd()
 	for _, c := range root.Commands() {

@@ -52,8 +52,7 @@ func (s *traceSource) String() string { return s.name }
 // the connection ends for good, for example because the server no longer accepts the user.
 func (f *exportFlags) connectWithReconnect(log *stderrLogger, closed chan<- struct{}) (*nats.Conn, error) {
 	return f.connect.connect("midge trace export", f.timeout,
-		func(o *nats.Options) error { o.AllowReconnect = true; return nil },
-		nats.MaxReconnects(-1),
+		reconnectForever,
 		nats.ClosedHandler(func(*nats.Conn) { close(closed) }),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if err != nil {

@@ -22,6 +22,7 @@ mappings, clusters, gateways, leafnodes and streams, to every receiver.
 When something is wrong:
     %[1]s flows                      who talks to whom, and what needs attention?
     %[1]s find o-4711                what became of the message with this id?
+    %[1]s failed                     which messages were given up? (retry repeats them)
     %[1]s explain --all-streams      which consumers are stuck, and why?
     %[1]s explain news --as alice    which rule stops this user's message?
     %[1]s trace watch 'orders.>'     where do the real messages go right now?

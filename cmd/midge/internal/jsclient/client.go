@@ -1,5 +1,5 @@
-// Package jsclient sends the JetStream API requests of midge explain and midge find. Unlike the JetStream client of
-// nats.go, it can send midge's own requests, and it reports a permission violation at once instead of as a timeout.
+// Package jsclient sends the JetStream API requests of midge's commands. Unlike the JetStream client of nats.go, it can
+// send midge's own requests, and it reports a permission violation at once instead of as a timeout.
 package jsclient
 
 import (
@@ -194,8 +194,16 @@ func (c *Client) cancelDenied(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for k := range c.calls {
-		if strings.Contains(err.Error(), "for Subscription") || strings.Contains(err.Error(), strconv.Quote(k.subject)) {
+		if strings.Contains(err.Error(), "for Subscription") || c.isNamedIn(err.Error(), k.subject) {
 			k.cancel(err)
 		}
 	}
+}
+
+// isNamedIn reports whether a permission violation is about a request. A server of the domain checks the permissions
+// after it has replaced the domain's prefix. Only requests about streams and consumers are never sent in both forms.
+func (c *Client) isNamedIn(violation, subject string) bool {
+	name := strings.TrimPrefix(subject, c.prefix)
+	mayBeMapped := strings.HasPrefix(name, "STREAM.") || strings.HasPrefix(name, "CONSUMER.")
+	return strings.Contains(violation, strconv.Quote(subject)) || (mayBeMapped && strings.Contains(violation, strconv.Quote(api.Prefix+name)))
 }
