@@ -35,7 +35,7 @@ func failureReasonLines(out string) string {
 
 // demoVariables matches what differs between two runs of an investigation: inboxes, times, client ids and the padding
 // of tables.
-var demoVariables = regexp.MustCompile(`_INBOX\.\w+|\d\d:\d\d:\d\d|\b\d[\d.]*[nµm]?s\b|cid:\d+| +`)
+var demoVariables = regexp.MustCompile(`_INBOX\.\w+|\d{4}-\d\d-\d\d|\d\d:\d\d:\d\d|\b\d[\d.]*[nµm]?s\b|cid:\d+| +`)
 
 // checkShownLines checks that out has the lines of a page's example in their order. "..." stands for any lines.
 func checkShownLines(t *testing.T, shown, out string) {
@@ -105,7 +105,7 @@ func TestFaultsDocument(t *testing.T) {
 func TestDemoRefusesFaultFlags(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for flags, want := range map[string]string{
-		"deneid":                         "it has denied, typo, import, receiver, full, stuck, response",
+		"deneid":                         "it has denied, typo, import, receiver, full, stuck, failed, response",
 		"stuck --html a.html":            "--fault stuck has none",
 		"stuck --svg a.svg":              "use --keep",
 		"stuck --opaque":                 "[fault opaque] were all set",

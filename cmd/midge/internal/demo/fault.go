@@ -46,6 +46,7 @@ var faults = []Fault{
 		stream: &jetstream.StreamConfig{Name: "RECEIPTS", Subjects: []string{"receipts.*"}, MaxMsgs: 1, Discard: jetstream.DiscardNew},
 	},
 	stuckFault,
+	failedFault,
 	responseFault,
 }
 

@@ -8,7 +8,7 @@ import (
 // investigation describes a fault in which the message does arrive, and the commands that show what goes wrong after
 // that.
 type investigation struct {
-	addedUser string // the configuration of the user whose permissions are wrong; it joins the account of the fault's user
+	addedUser string // the configuration of a user whose permissions are wrong, if any; it joins the account of the fault's user
 	setting   string // describes the clients and streams that prepare adds
 	prepare   func(*System) error
 	commands  []string // the arguments of midge, without connection flags; none of them needs quotes in a shell
@@ -25,7 +25,7 @@ func (f *Fault) HasTrace() bool { return f.investigation == nil || f.investigati
 // withAddedUser returns a demo configuration with the user that the fault needs, if any, on the line after the fault's
 // own user.
 func (f *Fault) withAddedUser(config string) string {
-	if f.investigation == nil {
+	if f.investigation == nil || f.investigation.addedUser == "" {
 		return config
 	}
 	own := fmt.Sprintf("{ user: %s, password: demo }", f.user)
