@@ -21,7 +21,7 @@ package layout
 //  9. fc2780f7f: in a cluster, each memory stream has a directory with memory.meta, and no messages there or in the
 //     journal. The server reads those of an earlier format into memory, and removes them from the disk. Earlier
 //     versions find the stream empty.
-//  10. 076a503ce: a consumer's state has its marks; see store.Marks. A leader adds them when it opens the consumer,
+//  10. 234ac68d9: a consumer's state has its marks; see store.Marks. A leader adds them when it opens the consumer,
 //     from the saved outcomes, but in a cluster only once all servers are upgraded. Earlier versions report such a
 //     state as damaged. The files of message IDs have the trace IDs too.
 //
