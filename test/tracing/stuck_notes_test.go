@@ -130,7 +130,7 @@ func TestNotes(t *testing.T) {
 			s.answer(s.admin, "-NAK", msgs[0])
 			s.answer(s.admin, "+TERM", msgs[1:]...)
 			s.await("all have ended", func(x *api.ConsumerExplanation) bool { return x.NumAckPending == 0 })
-			out := s.expectNote(api.NoteGivenUp, 0, "give up message 1", "terminated 2 messages, last message 3", "app-client")
+			out := s.expectNote(api.NoteGivenUp, 1, "give up message 1", "terminated 2 messages, last message 3", "app-client")
 			expectText(s.T, out, "midge find --stream "+s.name+" --seq 1 --server "+s.server.URL()+" --user app --password PASSWORD\n")
 		}},
 		"evicted": {`,"max_msgs":2`, func(s *fixture) {
