@@ -105,7 +105,9 @@ func TestHTTPSProxy(t *testing.T) {
 		return fmt.Sprintf("proxy: {url: %q, username: u, password: pw, %s}", p.URL, more)
 	}
 
-	harness.AwaitLog(t, harness.Start(t, spokeConfig("WARY", hub.WebSocketURL(), through(""), "")), "certificate signed by unknown authority")
+	// On a busy machine the first attempt may time out, and by default the next ones are not logged.
+	wary := harness.Start(t, spokeConfig("WARY", hub.WebSocketURL(), through(""), "connect_error_reports: 1"))
+	harness.AwaitLog(t, wary, "certificate signed by unknown authority")
 	if n := p.passed.Load(); n != 0 {
 		t.Errorf("an untrusted proxy got the password %d times", n)
 	}
