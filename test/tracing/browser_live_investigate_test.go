@@ -104,7 +104,7 @@ func checkInvestigation(t *testing.T, b *browser) {
 	search("o-4711")
 	b.fill("#find", "user", "app", "password", "p")
 	b.click("#find button")
-	b.await(`/ORDERS 2 .*orders.new[^]*billing\s+unacknowledged/.test(framed(".answer.open"))`)
+	b.await(`/ORDERS 2 .*orders.new[^]*billing\s+unacknowledged[^]*shipping\s+terminated/.test(framed(".answer.failed"))`)
 	b.awaitFrameHeight()
 	b.checkLayout("find")
 	search("o-4710")
