@@ -24,8 +24,6 @@ const (
 	maxFailedPageTime  = 200 * time.Millisecond
 
 	maxBatchRanges = 10_000
-	// rangeTextBytes is the most that an api.SeqRange takes in JSON.
-	rangeTextBytes = 44
 )
 
 var errMarksNotStored = &api.Error{
@@ -131,7 +129,7 @@ func retryFailed(r *request, resp *api.RetryResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	maxRanges := max(min(cmp.Or(q.MaxRanges, maxBatchRanges), maxBatchRanges, r.engine.explainBudget()/rangeTextBytes), 1)
+	maxRanges := max(min(cmp.Or(q.MaxRanges, maxBatchRanges), maxBatchRanges, r.engine.explainBudget()/api.MaxRangeBytes), 1)
 	err = r.withConsumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
 		result, ok := c.Retry(ranges, maxRanges, q.Dismiss)
 		if !ok {

@@ -18,6 +18,9 @@ const MaxBatchMessages = 100_000
 // SeqRange is the first and the last of some stream sequences.
 type SeqRange [2]uint64
 
+// MaxRangeBytes is the most that a SeqRange takes in a JSON list.
+const MaxRangeBytes = 44
+
 // MergeRanges sorts ranges, and returns them without overlaps.
 func MergeRanges(ranges []SeqRange) (merged []SeqRange) {
 	slices.SortFunc(ranges, func(a, b SeqRange) int { return cmp.Compare(a[0], b[0]) })

@@ -105,9 +105,6 @@ func (m *Marks) Failed(first, last uint64) iter.Seq[Mark] { return m.failed.with
 // Others is like Failed, for the other outcomes.
 func (m *Marks) Others(first, last uint64) iter.Seq[Mark] { return m.others.within(first, last) }
 
-// FailedBounds returns the first and the last failed sequence. They are 0 if there is none.
-func (m *Marks) FailedBounds() SeqRange { return m.failed.bounds() }
-
 // Count returns the number of listed sequences with an outcome.
 func (m *Marks) Count(o Outcome) uint64 { return m.failed.counts[o] + m.others.counts[o] }
 

@@ -50,14 +50,6 @@ func (l *markList) within(first, last uint64) iter.Seq[Mark] {
 	}
 }
 
-func (l *markList) bounds() SeqRange {
-	if l.len == 0 {
-		return SeqRange{}
-	}
-	end := l.chunks[len(l.chunks)-1]
-	return SeqRange{First: l.chunks[0][0].First, Last: end[len(end)-1].Last}
-}
-
 // count adds n sequences like those of x, or subtracts them if n has wrapped around.
 func (l *markList) count(x Mark, n uint64) {
 	l.counts[x.Outcome] += n

@@ -182,7 +182,7 @@ func Count(ctx context.Context, c *jsclient.Client, stream string) (*Overview, e
 		}
 		names = all
 		if isStale {
-			o.Unknown = append(o.Unknown, "the list of streams may be incomplete, because the cluster has no leader")
+			o.Unknown = append(o.Unknown, "the list of streams may be incomplete, because the cluster has no meta leader")
 		}
 	}
 	list, err := c.ExplainStreams(ctx, names)

@@ -9,11 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-const (
-	// rangeTextBytes is the most that an api.SeqRange takes in JSON, and requestHeadBytes what a request has besides.
-	rangeTextBytes   = 44
-	requestHeadBytes = 200
-)
+// requestHeadBytes is the most that a request has besides its ranges.
+const requestHeadBytes = 200
 
 // ListFailed yields the pages of a consumer's failed messages from a sequence on. Each has at most limit. [J-184]
 func (c *Client) ListFailed(ctx context.Context, stream, consumer string, from uint64, limit int) iter.Seq2[*api.FailedResponse, error] {
@@ -44,7 +41,7 @@ func (c *Client) ListFailed(ctx context.Context, stream, consumer string, from u
 
 // Retry sends q as often as its messages need, and yields the results.
 func (c *Client) Retry(ctx context.Context, stream, consumer string, q api.RetryRequest) iter.Seq2[*api.RetryResult, error] {
-	q.MaxRanges = max(int(c.nc.MaxPayload()-requestHeadBytes)/rangeTextBytes, 1)
+	q.MaxRanges = max(int(c.nc.MaxPayload()-requestHeadBytes)/api.MaxRangeBytes, 1)
 	parts := slices.Collect(slices.Chunk(q.Ranges, q.MaxRanges))
 	if q.All {
 		parts = [][]api.SeqRange{nil}
