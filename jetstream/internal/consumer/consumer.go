@@ -123,6 +123,7 @@ func (c *Consumer) resumeFromState() {
 	c.pending = pendingCount{}
 	c.lastRemovedSeq = 0
 	c.loadLastPerSubjectSeqs()
+	c.retry.lastDeliveries = nil
 	c.resumeRetries()
 	if c.Marks().MissedFrom != 0 && c.missedUpTo == 0 {
 		c.missedUpTo = c.env.Messages.State().LastSeq

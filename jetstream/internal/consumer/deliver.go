@@ -217,9 +217,7 @@ func (c *Consumer) skipTo(next uint64) {
 // recordDelivery adds a delivery to the consumer's state, as an uncommitted change, and starts the message's ack wait.
 func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	noAck := c.cfg.AckPolicy == api.AckNone
-	if c.isWaitingRetry(d.seq) {
-		c.retry.numPending++
-	}
+	c.noteRetryDelivery(d.seq, consumerSeq)
 	c.retry.isTurn = d.count == 1
 	c.propose(StateChange{Kind: Deliver, Flag: noAck, Delivery: store.Delivery{
 		ConsumerSeq: consumerSeq, StreamSeq: d.seq, Time: c.env.Clock.Now() &^ nakDelayBit, Count: d.count,

@@ -18,11 +18,15 @@ type retryState struct {
 	numPending uint64
 	since      int64 // from when they have waited at least, by the stream's clock
 	isTurn     bool  // the last delivery was that of a new message
+
+	// lastDeliveries has the consumer sequence with which this leader has last delivered each pending retry, if
+	// acknowledgements are cumulative. The state has only the first one, and does not tell of a NAK.
+	lastDeliveries map[uint64]uint64
 }
 
 // resumeRetries is called when the retried or the pending messages have changed in another way than one by one.
 func (c *Consumer) resumeRetries() {
-	c.retry = retryState{since: c.env.Clock.Now(), isTurn: true}
+	c.retry = retryState{since: c.env.Clock.Now(), isTurn: true, lastDeliveries: c.retry.lastDeliveries}
 	m := c.Marks()
 	if m.NumRetried() == 0 {
 		return
@@ -72,10 +76,29 @@ func (c *Consumer) isWaitingRetry(seq uint64) bool {
 	return c.retry.next != 0 && c.Marks().Find(seq).IsRetried && !c.isRetryPending(seq)
 }
 
+// noteRetryDelivery is called before the state has a delivery, which may be that of a retry. It is on the hot path.
+func (c *Consumer) noteRetryDelivery(seq, consumerSeq uint64) {
+	if c.isWaitingRetry(seq) {
+		c.retry.numPending++
+	}
+	if !c.acksAreCumulative() || !c.Marks().Find(seq).IsRetried {
+		return
+	}
+	if c.retry.lastDeliveries == nil {
+		c.retry.lastDeliveries = make(map[uint64]uint64)
+	}
+	c.retry.lastDeliveries[seq] = consumerSeq
+}
+
 // noteEndOfRetry is called before a message loses its mark or gets a new one.
 func (c *Consumer) noteEndOfRetry(seq uint64) {
-	if c.retry.numPending > 0 && c.isRetryPending(seq) {
-		c.retry.numPending--
+	if c.retry.numPending == 0 || !c.isRetryPending(seq) {
+		return
+	}
+	c.retry.numPending--
+	delete(c.retry.lastDeliveries, seq)
+	if c.retry.numPending == 0 {
+		c.retry.lastDeliveries = nil
 	}
 }
 
@@ -131,7 +154,8 @@ func (c *Consumer) findWaitingRetry() store.Mark {
 }
 
 // listAcknowledged returns the pending messages before seq that its cumulative acknowledgement covers, and whether
-// those are all. It does not cover a retried message that was delivered after it, or that has failed again.
+// those are all. It covers a retried message only if this leader has delivered that before it, and has seen no
+// failure since.
 func (c *Consumer) listAcknowledged(seq, consumerSeq uint64) (list []store.Pending, isAll bool) {
 	isAll = true
 	for p := range c.state.State().EachPending {
@@ -139,8 +163,9 @@ func (c *Consumer) listAcknowledged(seq, consumerSeq uint64) (list []store.Pendi
 			break
 		}
 		_, isQueued := c.redelivery.queued[p.StreamSeq]
-		isLater := consumerSeq != 0 && p.ConsumerSeq > consumerSeq
-		if (isLater || isQueued || c.isPutOff(p)) && c.isRetryPending(p.StreamSeq) {
+		delivered := c.retry.lastDeliveries[p.StreamSeq]
+		isBefore := delivered != 0 && delivered <= consumerSeq
+		if (!isBefore || isQueued || c.isPutOff(p)) && c.isRetryPending(p.StreamSeq) {
 			isAll = false
 		} else {
 			list = append(list, p)
@@ -153,7 +178,7 @@ func (c *Consumer) listAcknowledged(seq, consumerSeq uint64) (list []store.Pendi
 func (c *Consumer) dropPendingRetries(x store.Mark) {
 	for seq := x.First; x.IsRetried && seq <= x.Last && c.retry.numPending > 0; seq++ {
 		if c.isRetryPending(seq) {
-			c.retry.numPending--
+			c.noteEndOfRetry(seq)
 			c.propose(StateChange{Kind: GiveUp, Seq: seq, Flag: true})
 		}
 	}

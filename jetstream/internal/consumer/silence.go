@@ -70,7 +70,7 @@ func (c *Consumer) recordFailure(seq uint64, isHasty bool) {
 func (c *Consumer) isLooping() bool {
 	seq := c.evidence.loopingSeq
 	_, isPending := c.state.State().GetPending(seq)
-	return isPending && c.countDeliveries(seq) > diagnosis.MinFailures
+	return isPending && c.countAttempts(seq, c.countDeliveries(seq)) > diagnosis.MinFailures
 }
 
 // isPutOff reports whether the last delivery of a pending message was refused with a delay.
