@@ -79,7 +79,7 @@ func (f *failureFlags) parseSeqs() ([]api.SeqRange, error) {
 func (f *failureFlags) parseRequest() (api.RetryRequest, error) {
 	ranges, err := f.parseSeqs()
 	if err == nil && f.all == (len(ranges) > 0) {
-		err = remedy.With(errors.New("either --seq or --all is needed"), "midge failed lists the sequences")
+		err = remedy.With(errors.New("give one of --seq and --all"), "midge failed lists the sequences")
 	}
 	return api.RetryRequest{All: f.all, Ranges: ranges}, err
 }

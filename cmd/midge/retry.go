@@ -43,14 +43,14 @@ is no longer stored; 3 if none of --seq had failed; 2 after an error.`,
 			}
 			return f.parseArgs(args)
 		},
-		RunE: func(*cobra.Command, []string) error { return p.retry(f, wait) },
+		RunE: func(c *cobra.Command, _ []string) error { return p.retry(f, wait, c.Flags().Changed("wait")) },
 	}
 	f.register(c.Flags(), p.getenv)
 	c.Flags().DurationVar(&wait, "wait", 0, "wait this long for the acknowledgements, and say how many have come")
 	return c
 }
 
-func (p *program) retry(f *failureFlags, wait time.Duration) error {
+func (p *program) retry(f *failureFlags, wait time.Duration, waits bool) error {
 	q, err := f.parseRequest()
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func (p *program) retry(f *failureFlags, wait time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if wait > 0 {
+	if waits {
 		waiting, stop := context.WithTimeout(ctx, wait)
 		defer stop()
 		line := p.newProgressLine()
@@ -75,11 +75,13 @@ func (p *program) retry(f *failureFlags, wait time.Duration) error {
 	}
 	if err != nil {
 		err = fmt.Errorf("the retry has begun, but its end is unknown (last seen: %s): %w", r.FormatProgress(), err)
-		request := client.Subject(api.FailedPrefix + f.stream + "." + f.consumer)
-		return remedy.With(err, "midge failed lists what is left; like --wait, it needs %s", wording.Text(request))
+		if !client.Conn().IsConnected() {
+			return remedy.With(err, "the connection is lost; once a server is back, midge failed lists what is left")
+		}
+		return f.addRemedy(context.WithoutCancel(ctx), client, api.FailedPrefix, err)
 	}
 	status := r.Status()
-	if wait == 0 && status == outcome.UnderWay {
+	if !waits && status == outcome.UnderWay {
 		status = outcome.Done
 	}
 	return cmp.Or(p.printAnswer(f.json, r, func() string { return r.Format(f.connect.repeatFlags()) }), exitForStatus(status))

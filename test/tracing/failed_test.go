@@ -236,6 +236,35 @@ func TestRefusedRetryOutlastsCumulativeAck(t *testing.T) {
 	}
 }
 
+// Nor does it cover one that has come again since, or of which only an earlier leader knows a NAK. [J-184]
+func TestCumulativeAckCoversOnlyWhatCameBefore(t *testing.T) {
+	t.Parallel()
+	for _, restarts := range []bool{false, true} {
+		s := startSystem(t, 1, "")
+		config := jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckAllPolicy, MaxDeliver: 2, AckWait: time.Hour}
+		c := createConsumer(t, s.createStream(t, jetstream.StreamConfig{Name: "S"}), config)
+		s.publish(t, "S.a", "")
+		s.answer(t, next(t, c), "-NAK")
+		s.answer(t, next(t, c), "-NAK")
+		expectStatus(t, s.startTool(t, "retry", "S", "C", "--all", "--wait", "0"), notDone)
+		retried := expectDelivery(t, c, 1, 3)
+		s.publish(t, "S.a", "")
+		later := expectDelivery(t, c, 2, 1)
+		s.answer(t, retried, "-NAK")
+		if restarts {
+			s.restartInTurn(t)
+		} else {
+			expectDelivery(t, c, 1, 4)
+		}
+		harness.Request(t, s.js.Conn(), later.Reply(), "+ACK")
+		s.expectFailed(t, []uint64{1}, "S", "C")
+		text := expectStatus(t, s.startTool(t, "explain", "--stream", "S", "--consumer", "C"), 1)
+		if !strings.Contains(text, "A retry is under way") || strings.Contains(text, "again and again") {
+			t.Errorf("restarted: %v, explain says:\n%s", restarts, text)
+		}
+	}
+}
+
 // All tools know of a retry that is under way, until it is dismissed or its message is gone. [I-1] [J-184]
 func TestToolsFollowARetry(t *testing.T) {
 	t.Parallel()
@@ -444,14 +473,14 @@ func TestFailedRefusesBadInput(t *testing.T) {
 	s := startSystem(t, 1, "")
 	_, c := s.addFailed(t, jetstream.StreamConfig{Name: "S"}, 1)
 	for line, want := range map[string]string{
-		"retry S C":                             "either --seq or --all",
-		"retry S C --all --seq 1":               "either --seq or --all",
+		"retry S C":                             "one of --seq and --all",
+		"retry S C --all --seq 1":               "one of --seq and --all",
 		"retry S --all":                         "a stream and a consumer",
 		"retry S C --seq 3-2":                   "is no sequence",
 		"retry S missing --all":                 `consumer "missing" not found`,
 		"failed MISSING":                        `stream "MISSING" not found`,
 		"failed S --show":                       "needs a stream and a consumer",
-		"failed S C --dismiss":                  "either --seq or --all",
+		"failed S C --dismiss":                  "one of --seq and --all",
 		"failed S C --dismiss --all --since=1h": "is for listing",
 	} {
 		args := strings.Fields(line)

@@ -77,7 +77,10 @@ func (r *Retry) Wait(ctx context.Context, progress func()) error {
 		case <-time.After(pause):
 		}
 		isLast := ctx.Err() != nil
-		if err := r.check(context.WithoutCancel(ctx), isLast); err != nil || isLast {
+		if isLast {
+			ctx = context.WithoutCancel(ctx)
+		}
+		if err := r.check(ctx, isLast); err != nil || isLast {
 			return err
 		}
 		progress()

@@ -140,7 +140,11 @@ func noteGivenUp(f *Facts) api.Note {
 		n.Text += fmt.Sprintf(" The stream is full and refuses new messages, and %s of the %s that it keeps were given up.",
 			wording.Thousands(f.GivenUpStored), wording.Thousands(f.StreamMessages))
 	}
-	n.Remedy += " " + SuggestRetry(plain(f.Stream), plain(f.Consumer))
+	if f.Failed != nil && f.Failed.Retrying == f.Failed.Total {
+		n.Remedy = "A retry is under way, and ends when a client has acknowledged them."
+	} else {
+		n.Remedy += " " + SuggestRetry(plain(f.Stream), plain(f.Consumer))
+	}
 	return n
 }
 
